@@ -14,10 +14,8 @@ ordinary bulk load. `argosy/api/backup_methods.py` and `argosy/runtime/offline/`
 - `leases`: the restore of keys with a TTL or a lease.
 - `placement`: the restore of placement rules, and the wait until they are met.
 - `merge`: the rows that a chain of backups holds at one timestamp.
-- `counting`: the versions in a backup that a restore does not write.
 - `dropped`: the rows of dropped SQL tables, which are left out.
-- `repository`: the backups in one place, and the one that is being written.
-- `retention`: the choice of the backups that have expired.
+- `repository`: the backups in one place, their expiry, and the one that is being written.
 - `storage/`: those places, which are directories and S3-compatible storage.
 - `legacy/`: corrections for the backups of old releases.
 - `blocks`: the data files.

@@ -6,14 +6,14 @@ Apart from a backup's id, which has only hexadecimal digits, no path comes from 
 import logging
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from functools import cached_property
 from importlib.util import find_spec
+from itertools import accumulate, pairwise
 from typing import Final
 
 from argosy.backup.blocks import BlockWriter, read_blocks
-from argosy.backup.counting import UnrestoredRows
 from argosy.backup.encryption import SALT_BYTES, Cipher, Passphrase
 from argosy.backup.legacy.false_expiries import corrected_blocks
 from argosy.backup.manifest import (
@@ -25,10 +25,12 @@ from argosy.backup.manifest import (
     decode_manifest,
     unseal_manifest,
 )
-from argosy.backup.retention import oldest_needed
+from argosy.backup.merge import Attachments, Sorter
+from argosy.backup.scope import ATTACHMENTS
 from argosy.backup.storage.base import MANIFEST_FILE, Storage, StrPath, file_errors, folder_name, skipping_damage
 from argosy.backup.storage.directory import Directory
 from argosy.node.base.terminal import escape_control_chars
+from argosy.ranges.base.keys import COORDINATION_SPACE, ETCD_SPACE
 from argosy.txn.evaluation.export import Version
 lazy from argosy.backup.storage.bucket import Bucket
 
@@ -217,7 +219,7 @@ class Staging:
         self._cipher: Cipher | None = None
         self.salt = b""
         self.writers: list[BlockWriter] = []
-        self.unrestored = UnrestoredRows(self._resources)
+        self.unrestored = _UnrestoredRows(self._resources)
 
     def open(self) -> None:
         """Check that the place is meant for backups, and lock it if it has locks."""
@@ -259,7 +261,7 @@ class Staging:
         own = [each.without_timeline() for each in repository.intact_manifests() if each.cluster_id == cluster_id]
         kept -= {each.number for each in own}
         # A forged time must not expire anything. Chains under an earlier passphrase go if they are below the boundary.
-        boundary = oldest_needed(list(repository.authenticated(own)), retain, gap_max)
+        boundary = _oldest_needed(list(repository.authenticated(own)), retain, gap_max)
         if boundary and not repository.is_whole_full_backup(boundary):
             _log.warning("backup %d in %s is incomplete, so older backups are kept", boundary, repository.name)
             return ()
@@ -270,3 +272,50 @@ class Staging:
     def close(self) -> None:
         """Remove the backup unless it was committed, and release the lock."""
         self._resources.close()
+
+
+class _UnrestoredRows:
+    """A count of the versions that a restore does not write, which a backup's count of rows leaves out.
+
+    They are attachment rows, the locks, claims and registrations that those attach, and etcd's compacted revision.
+    """
+
+    def __init__(self, resources: ExitStack) -> None:
+        self._count = 0
+        self._keys, self._attachments = Sorter(resources), Attachments(resources)  # of the coordination key space
+
+    def add(self, versions: tuple[Version, ...]) -> None:
+        """Look at a page of a data file."""
+        spaces = (COORDINATION_SPACE, ETCD_SPACE)
+        if not versions or versions[-1][0] < min(spaces) or versions[0][0][:1] > max(spaces):
+            return
+        start, end = ATTACHMENTS
+        with file_errors("write", "a temporary file"):
+            for key, commit_ts, value in versions:
+                if start <= key < end or key == ETCD_SPACE:
+                    self._count += 1
+                    if key != ETCD_SPACE and value and value.startswith(COORDINATION_SPACE):
+                        self._attachments.add((value, commit_ts, b""))
+                elif key.startswith(COORDINATION_SPACE):
+                    self._keys.add((key, commit_ts, None))
+
+    def total(self) -> int:
+        """Return the count, once all pages have been added."""
+        with file_errors("read", "a temporary file"):
+            return self._count + sum(self._attachments.find(each) is not None for each in self._keys.by_key())
+
+
+def _oldest_needed(newest_first: Sequence[Manifest], retain: float, gap_max: float) -> int:
+    """Return the number of the oldest backup that the last `retain` seconds need, or 0 if they need all.
+
+    A backup's age is the sum of the gaps between the later ones. A gap counts as at most `gap_max` in either direction,
+    so a clock that jumps ages the backups by little, and that is undone when it jumps back.
+    """
+    gaps = [min(max(later.time - earlier.time, -gap_max), gap_max) for later, earlier in pairwise(newest_first)]
+    boundary = 0
+    for manifest, age in zip(newest_first, accumulate(gaps, initial=0.0), strict=False):
+        if 0 <= age < retain:  # A later backup that seems older does not replace this one.
+            boundary = 0
+        elif age >= retain and manifest.base_id is None:
+            boundary = boundary or manifest.number
+    return boundary

@@ -60,7 +60,6 @@ Modules
 -------
 - `aio/`: `AsyncConnection` and `AsyncCursor`.
 - `base`: the parts that the sync and the async classes share.
-- `arrays`: the conversion of arrays to lists.
 - `connection`: `Connection` and `Cursor`.
 - `directories`: the data directories that connections have open.
 - `errors`: the exception classes, and the mapping from SQLSTATE codes to them.

@@ -10,7 +10,9 @@ from argosy.dbapi.habits import RowFactory, Unsupported, check_isolation_level, 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.decimals import call_in_own_context
 from argosy.runtime.sql_target import SqlTarget
+from argosy.sql.base.arrays import Array
 from argosy.sql.base.errors import HeldError, SqlError
+from argosy.sql.base.rows import Rows
 from argosy.sql.base.types import TypesWithArrays
 from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import Parameters
@@ -21,7 +23,6 @@ from argosy.sql.statements.settings import concerns_connection
 from argosy.sql.storage.transaction import SqlTransaction
 from argosy.txn.client.transaction import KvTransaction
 lazy from argosy.api.runners import AsyncRunner, Runner
-lazy from argosy.dbapi.arrays import with_lists
 lazy from argosy.sql.postgres.direct import DirectSession
 lazy from argosy.sql.session.joining import joined_transaction
 lazy from argosy.sql.session.point_query import PointQuery
@@ -36,7 +37,7 @@ ErrorWrapper = Callable[[errors.Error], Exception]  # returns the exception that
 
 def python_rows(rows: list[Row], result: Result) -> list[Row]:
     """Return rows of a result with the values that programs get."""
-    return with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
+    return _with_lists(rows) if type(result.column_types) is TypesWithArrays else rows
 
 
 class ConnectionBase:
@@ -319,3 +320,8 @@ class CursorBase:
         self._result = self._transaction = self._view = None
         self._rows = NO_ROWS
         self.rowcount = -1
+
+
+def _with_lists(rows: Rows) -> Rows:
+    """Return the rows with a new list in the place of each array."""
+    return [tuple(each.to_lists() if type(each) is Array else each for each in row) for row in rows]

@@ -4,6 +4,7 @@ These classes add implicit transactions, lazy row fetching and locking to a SQL 
 (`sql_lite_frontend/session/session.py`).
 """
 
+import sys
 import weakref
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -11,13 +12,14 @@ from inspect import GEN_CREATED, getgeneratorstate
 from itertools import islice
 from types import TracebackType
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from argosy.api.sync import Database, Transaction
-from argosy.dbapi import errors, reservations
+from argosy.dbapi import errors
 from argosy.dbapi.base import ConnectionBase, CursorBase, ErrorWrapper, Row, python_rows
 from argosy.dbapi.errors import InternalError, translate_error
 from argosy.dbapi.habits import script_statements
-from argosy.dbapi.lock import CallLock
+from argosy.dbapi.lock import CallLock, is_nested
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import ArgosyError, NodeError
 from argosy.node.base.fork import notice_fork, unforked
@@ -38,6 +40,8 @@ lazy from argosy.sql.session.joining import run_joined
 lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
 
 LEGACY_TRANSACTION_CONTROL = -1  # sqlite3's third value of `autocommit`
+
+_engine_users: WeakKeyDictionary[SqlEngine, set[CallLock]] = WeakKeyDictionary()  # A connection is known by its lock.
 
 
 class Connection(ConnectionBase):
@@ -70,7 +74,7 @@ class Connection(ConnectionBase):
         self._forks = 0  # The value of `_lock.forks` when the session was started.
         self._inherited: KvTransaction | None = None  # The stand-in for a transaction that was open at a fork.
         self._autocommit = autocommit
-        self._finalizer = weakref.finalize(self, reservations.register(self._engine, database, self._lock, leave))
+        self._finalizer = weakref.finalize(self, _register_engine_user(self._engine, database, self._lock, leave))
 
     @property
     def database(self) -> Database:
@@ -439,3 +443,28 @@ class Cursor(CursorBase):
             rows += islice(batch, None if count is None else count - len(rows))
             self._rows = batch
         return rows
+
+
+def _register_engine_user(
+    engine: SqlEngine, database: Database, lock: CallLock, leave: Callable[[], object]
+) -> Callable[[], None]:
+    """Count a connection as a user of `engine`, and return the function that ends that and then calls `leave`.
+
+    When an engine's last connection closes, it returns the reserved sequence values. The next connection then continues
+    the sequences without a gap, also after the directory has been reopened.
+    """
+    users = _engine_users.setdefault(engine, set())
+    users.add(lock)
+
+    def unregister() -> None:
+        notice_fork()
+        users.discard(lock)
+        try:
+            # After a fork the parent still uses the values. A finalizer that interrupts a call must not wait.
+            if not users and not lock.forks and engine.counters.has_unused and not is_nested(sys._getframe()):
+                with suppress(ArgosyError, NodeError, OSError):
+                    database.runner.run(engine.counters.give_back())
+        finally:
+            leave()
+
+    return unregister

@@ -9,10 +9,9 @@ databases.
 
 Modules
 -------
-- `dialect`: the dialect's capabilities, connections, isolation levels and cursors.
+- `dialect`: the dialect's capabilities, URLs, connections, isolation levels and cursors.
 - `asynchronous`: the dialect of `create_async_engine`.
 - `joining`: key-value calls in the transaction of a session or connection.
-- `urls`: the translation of a URL into the arguments of `dbapi.connect`.
 - `compiler`: the SQL text of names, queries and writes.
 - `ddl`: the SQL text of column types and schema changes.
 - `conversions`: conversions of parameters, literals and results.

@@ -5,8 +5,7 @@ In a page, each table stands between `<!-- generated: NAME -->` and `<!-- end --
 
 import re
 
-from argosy.gateway.http.gateway_metrics import GATEWAY_METRICS
-from argosy.gateway.http.metrics import COUNTERS, GAUGES
+from argosy.gateway.http.metrics import COUNTERS, GATEWAY_METRICS, GAUGES
 from tests.docs.examples_support import PAGES, ROOT
 from tests.sql.functions import function_index
 

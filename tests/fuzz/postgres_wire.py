@@ -7,7 +7,7 @@ from random import Random
 from argosy.gateway.postgres import frontend_messages as frontend
 from argosy.gateway.postgres.backend_messages import error_response
 from argosy.gateway.postgres.framing import MessageQueue
-from argosy.gateway.postgres.scram import MECHANISM, ScramExchange
+from argosy.gateway.postgres.login import MECHANISM, ScramExchange
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError

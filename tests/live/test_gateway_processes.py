@@ -95,8 +95,8 @@ if "start" in sys.orig_argv:
     from argosy.txn.requests.get import GetRequest
     GetRequest.read = None
 elif "argosy.gateway" in str(sys.orig_argv):
-    from argosy.gateway.http import health
-    health.json_response = None
+    from argosy.gateway.http import server
+    server.json_response = None
 """
 
 

@@ -1,24 +1,27 @@
-"""The job that restores a copy, and its choice of the source."""
+"""The job that restores a copy, its choice of the source, and its search for a backup that has missing data."""
 
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Protocol
+from typing import Final, Protocol
 
-from argosy.backup.copies.search import find_backup
 from argosy.backup.copies.sources import BackupSource, HistorySource, Source
 from argosy.backup.jobs import Job, Progress, ignore_progress
-from argosy.backup.manifest import BackupError, as_datetime
+from argosy.backup.manifest import BackupError, Manifest, as_datetime
 from argosy.backup.placement import fetch_rules
 from argosy.backup.repository import Repository, Secret
 from argosy.backup.selection import RestoreTarget, select_target
 from argosy.backup.storage.base import StrPath
 from argosy.txn.client.cluster_version import fetch_cluster_version
 from argosy.txn.client.database import KvDatabase
+from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.past import PointInTime, Snapshot, age_of, open_snapshot
 from argosy.txn.protocol.errors import BadInput, PermissionDenied
+
+# Each look into a backup reads its whole chain. Beyond this many bytes, only the last backup of each chain gets one.
+THOROUGH_BYTES: Final = 256 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +133,7 @@ def _find_data(database: KvDatabase, copy: Copy, source: Source, progress: Progr
     """Return the number of a backup that has the data which `source` lacks. A failed search only loses this hint."""
     if isinstance(source, BackupSource):
         with suppress(BackupError):
-            return (yield from find_backup(source.repository, database.keyspace, copy.has_data, progress))
+            return (yield from _find_backup(source.repository, database.keyspace, copy.has_data, progress))
     return None
 
 
@@ -160,3 +163,24 @@ def _open_source(
 def time_ago(age: timedelta, wall_time: float) -> datetime:
     """Return the time that has this age at `wall_time`, but none before 1970. Raises BadInput."""
     return as_datetime(max(0.0, wall_time - age_of(age, wall_time)))
+
+
+def _find_backup(
+    repository: Repository, keyspace: Keyspace, has_data: Callable[[BackupSource], Job[bool]], progress: Progress
+) -> Job[int | None]:
+    """Return the number of a backup for which `has_data` holds. Newer ones come first, and damaged ones are skipped."""
+    manifests: list[Manifest] = yield lambda: list(repository.intact_manifests())
+    extended = {each.base_id for each in manifests}
+    bytes_read = 0
+    for manifest in manifests:
+        if bytes_read >= THOROUGH_BYTES and manifest.id in extended:
+            continue
+        with ExitStack() as resources, suppress(BackupError):
+            chain: list[Manifest] = yield partial(repository.chain, manifest.number)
+            target = RestoreTarget(chain, manifest.timestamp, 0.0, manifest.timestamp)
+            report = partial(progress, f"nothing matches; searching backup {manifest.number}")
+            source = BackupSource(repository, target, keyspace, report, resources)
+            if (yield from has_data(source)):
+                return manifest.number
+            bytes_read += source.bytes_read
+    return None

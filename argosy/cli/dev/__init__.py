@@ -2,7 +2,6 @@
 
 command.py     the options
 layout.py      the directory and port of each node
-supervisor.py  starts, watches and stops the node processes
-messages.py    the connection instructions and the prefixed log lines
+supervisor.py  starts, watches and stops the node processes, and prints their logs and how to connect
 node.py        the program of a node process, which exits with the supervisor
 """

@@ -2,26 +2,32 @@
 
 Each node has its own process group. Ctrl-C therefore reaches only the supervisor, which can tell a node that it has
 stopped from one that has died.
+
+The connection instructions go to standard output, and the logs to standard error.
 """
 
+import json
 import shlex
 import signal
 import subprocess
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any, TextIO
 
 import trio
 
-from argosy.cli.dev import messages
 from argosy.cli.dev.layout import NodePlan, gateway_options, plan_nodes
+from argosy.cli.support.options import DEFAULT_ADDRESS
 from argosy.cli.support.output import format_count
+from argosy.cli.support.streams import flush
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.child_process import child_environment
 from argosy.node.base.errors import NodeError
+from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus
 from argosy.runtime import remote
 from argosy.txn.protocol.errors import Unavailable
@@ -57,14 +63,14 @@ async def run_cluster(
             if data
             else f"The data is in the temporary directory {root}, which is deleted on exit; pass --data to keep it."
         )
-        messages.print_notice(f"Starting {format_count(len(plans), 'node')}. {storage}")
+        _print_notice(f"Starting {format_count(len(plans), 'node')}. {storage}")
         supervisor = Supervisor(plans, options)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(supervisor.handle_signals, signals)
             await supervisor.run()
             nursery.cancel_scope.cancel()
     if supervisor.failure is None:
-        messages.print_notice(f"Stopped. {storage if data else 'The temporary directory has been deleted.'}")
+        _print_notice(f"Stopped. {storage if data else 'The temporary directory has been deleted.'}")
     return supervisor.failure
 
 
@@ -94,7 +100,7 @@ class Supervisor:
             if self._running.cancel_called:
                 self._terminate_nodes()
             else:
-                messages.print_notice("Stopping the nodes.")
+                _print_notice("Stopping the nodes.")
                 self._running.cancel()
 
     async def _start_nodes(self, watchers: trio.Nursery) -> None:
@@ -131,17 +137,17 @@ class Supervisor:
         nodes = sorted(self._live_nodes(), key=lambda each: each.plan.number)
         if not nodes:
             return
-        messages.print_notice(
+        _print_notice(
             "",
             "The cluster is ready." if ready else "The cluster is running but not healthy; `argosy status` shows why.",
             *(f"  node {each.plan.number}   {each.address}   pid {each.process.pid}" for each in nodes),
             "",
-            *messages.console_lines(_gateway_addresses(nodes, "http")),
-            *messages.postgres_lines(_gateway_addresses(nodes, "pg")),
-            *messages.etcd_lines(_gateway_addresses(nodes, "etcd")),
+            *_console_lines(_gateway_addresses(nodes, "http")),
+            *_postgres_lines(_gateway_addresses(nodes, "pg")),
+            *_etcd_lines(_gateway_addresses(nodes, "etcd")),
             "",
             "Use it from another terminal:",
-            *messages.connection_lines([each.address for each in nodes]),
+            *connection_lines([each.address for each in nodes]),
             "",
             "Press Ctrl-C to stop.",
         )
@@ -152,7 +158,7 @@ class Supervisor:
         assert stdin is not None and stdout is not None, "a node process must have both pipes"
         async with stdin, stdout:
             async for line in _lines(stdout):
-                record = messages.parse_log_line(line)
+                record = _parse_log_line(line)
                 event = str(record.get("event"))
                 if event == "serving":
                     node.address = record["address"]
@@ -161,15 +167,15 @@ class Supervisor:
                     node.gateways = {name: record[name] for name in PROTOCOLS if name in record}
                 elif event.startswith("Error: "):
                     node.error = event.removeprefix("Error: ")
-                messages.print_log(node.plan.number, record)
+                _print_log(node.plan.number, record)
             status = await node.process.wait()
         if not self._running.cancel_called:
             self._report_exit(node, status)
         elif status not in (0, -signal.SIGTERM):  # A node that is still loading has no handler for SIGTERM.
-            messages.print_notice(f"Node {node.plan.number} {messages.format_exit(status)}.")
+            _print_notice(f"Node {node.plan.number} {_format_exit(status)}.")
 
     def _report_exit(self, node: NodeProcess, status: int) -> None:
-        number, ending = node.plan.number, messages.format_exit(status)
+        number, ending = node.plan.number, _format_exit(status)
         if not self._started:
             self._fail(f"node {number} could not start: {node.error or f'it {ending}'}")
         elif not (live := self._live_nodes()):
@@ -177,7 +183,7 @@ class Supervisor:
         else:
             restart = shlex.join(["argosy", "start", "--data", str(node.plan.directory), "--listen", node.address])
             restart += "".join(f" {PROTOCOLS[name].option} {address}" for name, address in node.gateways.items())
-            messages.print_notice(
+            _print_notice(
                 f"Node {number} {ending}; {format_count(len(live), 'node')} still running. To restart it: {restart}"
             )
 
@@ -224,3 +230,76 @@ def _is_ready(addresses: list[str]) -> bool:
             tolerance = (min(len(addresses), status.settings.replicas) - 1) // 2
             return status.healthy and status.nodes >= len(addresses) and status.fault_tolerance >= tolerance
     return False
+
+
+def _print_notice(*lines: str) -> None:
+    """Print lines of the supervisor."""
+    _write(sys.stdout, lines)
+
+
+def _print_log(number: int, record: dict[str, Any]) -> None:
+    """Print one log record of a node, with the node's number as the prefix."""
+    fields = dict(record)
+    time_of_day = str(fields.pop("timestamp", ""))[11:19]
+    words = [time_of_day, fields.pop("level", ""), fields.pop("event", "")]
+    words += [f"{name}={value}" for name, value in fields.items()]
+    _write(sys.stderr, [f"node {number} | {' '.join(str(word) for word in words if word)}"])
+
+
+def _parse_log_line(line: bytes) -> dict[str, Any]:
+    """Parse a line of `argosy start --log-json`. Other output, such as an error, becomes the `event` of a record."""
+    with suppress(ValueError):
+        if isinstance(record := json.loads(line), dict):
+            return record
+    return {"event": line.decode("utf-8", "backslashreplace")}
+
+
+def connection_lines(addresses: Sequence[str]) -> list[str]:
+    """Return the instructions for connecting to the nodes."""
+    joined = ",".join(addresses)
+    option = "" if addresses[0] == DEFAULT_ADDRESS else f" --connect {addresses[0]}"
+    return [
+        f"  Keys     argosy put greeting hello{option}",
+        f"           argosy get greeting{option}",
+        f"  SQL      argosy sql{option}",
+        f"  Status   argosy status{option}",
+        f'  Python   with argosy.connect("{joined}") as db: ...',
+        "",
+        "To let every command reach any node that is running:",
+        f"  export ARGOSY_ADDRESS={joined}",
+    ]
+
+
+def _console_lines(addresses: Sequence[str]) -> list[str]:
+    """Return where the gateways at these addresses serve the console, or how to get it if there are none."""
+    if not addresses:
+        return ["For the web console and metrics, run pip install '.[http]' in a clone of Argosy."]
+    first, *others = (f"http://{each}/" for each in addresses)
+    return [f"Console: {first}" + (f" (also at {', '.join(others)})" if others else ""), f"Metrics: {first}metrics"]
+
+
+def _postgres_lines(addresses: Sequence[str]) -> list[str]:
+    """Return the URL of the PostgreSQL gateways at these addresses, or how to get them if there are none."""
+    if not addresses:
+        return ["For PostgreSQL clients, run pip install '.[postgres]' in a clone of Argosy."]
+    first, *others = addresses
+    return [f"psql:    psql postgresql://argosy@{first}/argosy" + (f" (also at {', '.join(others)})" if others else "")]
+
+
+def _etcd_lines(addresses: Sequence[str]) -> list[str]:
+    """Return how to reach the etcd gateways at these addresses, if there are any."""
+    return [f"etcd:    etcdctl --endpoints {','.join(addresses)} member list"] if addresses else []
+
+
+def _format_exit(status: int) -> str:
+    """Describe how a process ended, given its `returncode`."""
+    if status >= 0:
+        return f"exited with status {status}"
+    return f"was killed by {next((each.name for each in signal.Signals if each == -status), f'signal {-status}')}"
+
+
+def _write(stream: TextIO, lines: Sequence[str]) -> None:
+    """Write lines at once. The cluster keeps running if the reader has gone away."""
+    with suppress(OSError):
+        stream.write("".join(f"{escape_control_chars(line)}\n" for line in lines))
+    flush(stream)

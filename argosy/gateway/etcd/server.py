@@ -1,8 +1,12 @@
-"""The server of `argosy start --etcd-listen`: gRPC, the JSON form of each method, `/version` and health checks."""
+"""The server of `argosy start --etcd-listen`: gRPC, the JSON form of each method, `/version` and health checks.
+
+The health checks over HTTP have the paths, parameters and bodies of etcd's.
+"""
 
 import socket
 from functools import partial
 from typing import Final
+from urllib.parse import parse_qs
 
 import trio
 
@@ -15,7 +19,6 @@ from argosy.gateway.etcd.cluster import VERSION, Cluster
 from argosy.gateway.etcd.context import Services
 from argosy.gateway.etcd.convert import Responses
 from argosy.gateway.etcd.dispatcher import Dispatcher
-from argosy.gateway.etcd.health import HEALTH_PATHS, TEXT_TYPE, check_health
 from argosy.gateway.etcd.methods import JSON_PREFIXES
 from argosy.gateway.rpc import grpc
 from argosy.gateway.rpc.exchange import Exchange, Peer
@@ -25,6 +28,14 @@ from argosy.gateway.rpc.status import Code
 
 MEMORY_SCALE_MIN: Final = 0.125  # This leaves room for ten of the largest requests.
 HEALTH_CHECKS_MAX: Final = 1_000  # the requests that wait for the same answer
+
+TEXT_TYPE: Final = b"text/plain; charset=utf-8"
+# etcd's serializable read shows that a member runs, whether or not it has a quorum. Here the node's answer shows that.
+_LOCAL: Final = "serializable_read"
+_QUORUM: Final = "linearizable_read"
+_GROUPS: Final = {"/livez": (_LOCAL,), "/readyz": (_LOCAL, _QUORUM)}
+_CHECKS: Final = _GROUPS | {f"{path}/{name}": (name,) for path, names in _GROUPS.items() for name in names}
+HEALTH_PATHS: Final = frozenset(path.encode() for path in ("/health", *_CHECKS))
 
 
 class _Routes:
@@ -65,7 +76,7 @@ class _Routes:
     async def _check_health(self, exchange: Exchange) -> None:
         answer = 503, TEXT_TYPE, b"internal error; see the node's log\n"
         with contained(self._log, "a health check"):
-            answer = await check_health(self._cluster, exchange.headers[b":path"])
+            answer = await _check_health(self._cluster, exchange.headers[b":path"])
         self._health_checks -= 1
         with contained(self._log, "a health check"):
             exchange.reply(*answer)
@@ -94,3 +105,23 @@ async def serve(gateway: Gateway, listener: socket.socket) -> None:
             nursery.start_soon(restarting, gateway.log, task)
         count = routes.dispatcher.meter.count_connections
         await serve_rpc(listener, gateway.connection, certificate, routes.on_request, count, config.allowed_accounts)
+
+
+async def _check_health(cluster: Cluster, target: bytes) -> tuple[int, bytes, bytes]:
+    """Return the status, the content type and the body for one of HEALTH_PATHS, which a query may follow."""
+    path, _, query = target.decode("latin-1").partition("?")
+    parameters = parse_qs(query, keep_blank_values=True)
+    if path == "/health":
+        problem = await _health_problem(cluster, _LOCAL if parameters.get("serializable") == ["true"] else _QUORUM)
+        body = encode_json({"health": "false" if problem else "true", "reason": problem})
+        return 503 if problem else 200, CONTENT_TYPE, body
+    excluded = parameters.get("exclude", []) if path in _GROUPS else []
+    problems = {name: await _health_problem(cluster, name) for name in _CHECKS[path] if name not in excluded}
+    report = "".join(f"[-]{name} failed: {text}\n" if text else f"[+]{name} ok\n" for name, text in problems.items())
+    if any(problems.values()):
+        return 503, TEXT_TYPE, report.encode()
+    return 200, TEXT_TYPE, f"{report if 'verbose' in parameters else ''}ok\n".encode()
+
+
+async def _health_problem(cluster: Cluster, check: str) -> str:
+    return await (cluster.node_problem if check == _LOCAL else cluster.problem).get()

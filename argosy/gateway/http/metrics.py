@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from itertools import accumulate
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 import trio
 from prometheus_client import CollectorRegistry, Metric, ProcessCollector, generate_latest
@@ -17,7 +17,6 @@ from argosy.gateway.base.asgi import Request, Response
 from argosy.gateway.base.config import GatewayConfig
 from argosy.gateway.base.context import Gateway
 from argosy.gateway.base.shared import SharedQuery
-from argosy.gateway.http.gateway_metrics import GATEWAY_METRICS
 from argosy.node.base.errors import NodeError
 from argosy.node.base.pinned_path import DataPath, PinnedPath
 from argosy.node.protocol.messages import Refused
@@ -80,6 +79,47 @@ GAUGES: Final = {
     "gateways_failing": "Gateways of this node that do not respond, are being restarted, or keep stopping.",
     "backup_timestamp_seconds": "Unix time of the newest complete backup that this node has seen at --backup-to, or 0.",
     "backup_interval_seconds": "The time between scheduled backups.",
+}
+
+
+class MetricDefinition(NamedTuple):
+    """A metric's type, its help text, and the names of its labels."""
+
+    kind: Literal["counter", "gauge", "histogram"]
+    text: str
+    labels: tuple[str, ...] = ()
+
+
+# The metrics that the gateways for SQL and etcd report.
+GATEWAY_METRICS: Final = {
+    "sql_connections": MetricDefinition(
+        "gauge", "PostgreSQL sessions, by their state in pg_stat_activity.", ("state",)
+    ),
+    "sql_logins": MetricDefinition("counter", "PostgreSQL sessions that have begun."),
+    "sql_statement_duration_seconds": MetricDefinition(
+        "histogram", "Time of the statements that have succeeded.", ("kind",)
+    ),
+    "sql_errors": MetricDefinition(
+        "counter", "Errors sent to PostgreSQL clients, by the class of their SQLSTATE.", ("class",)
+    ),
+    "sql_rows": MetricDefinition("counter", "Rows that statements have returned or changed."),
+    "sql_range_requests": MetricDefinition("counter", "Requests that statements have sent to the nodes."),
+    "sql_retries": MetricDefinition("counter", "Attempts that the gateway has repeated after a conflict."),
+    "sql_lock_wait_seconds": MetricDefinition("histogram", "Time of the waits for row, table and advisory locks."),
+    "sql_blocked_sessions": MetricDefinition("gauge", "Sessions that are in a long wait for a lock."),
+    "sql_oldest_transaction_seconds": MetricDefinition(
+        "gauge", "Age of the oldest open transaction or running statement."
+    ),
+    "sql_memory_bytes": MetricDefinition("gauge", "Memory that statements and transactions have reserved."),
+    "sql_memory_limit_bytes": MetricDefinition("gauge", "Memory that statements and transactions may reserve."),
+    "etcd_connections": MetricDefinition("gauge", "Open connections of etcd clients."),
+    "etcd_open_calls": MetricDefinition("gauge", "Calls and streams of etcd clients that have not ended."),
+    "etcd_watches": MetricDefinition("gauge", "Watches of etcd clients."),
+    "etcd_requests": MetricDefinition(
+        "counter", "Calls of etcd clients that have ended, by status.", ("method", "code")
+    ),
+    "etcd_request_duration_seconds": MetricDefinition("histogram", "Time of the calls with one response.", ("method",)),
+    "etcd_memory_bytes": MetricDefinition("gauge", "Large requests and responses that the gateway holds."),
 }
 
 

@@ -4,7 +4,7 @@ The drivers, under trio:
 
 - `server`: accepts connections, and holds what they share.
 - `connection`: one logged-in client, with its timers and its cancellation.
-- `login`: the startup of a connection, up to the proof of its password.
+- `login`: the startup of a connection, up to the proof of its password by SCRAM-SHA-256.
 - `siblings`: shares the connections and the cancel requests with the machine's other workers.
 - `preemption`: the turns of long statements, and pauses inside planning and slow expressions.
 - `slow_matches`: the child processes for slow patterns of Argosy's dialect.
@@ -19,7 +19,6 @@ The logic, without I/O:
 - `databases`: the database and the stored settings that a login gets.
 - `roles`: the limits that a user's SQL role puts on its logins and its plans.
 - `formats`: the parameters and rows of a statement, as text or binary.
-- `scram`: the server's side of SCRAM-SHA-256.
 - `framing`: cuts the input into messages, within the limits on memory.
 - `frontend_messages`, `backend_messages`: the contents of the messages from and to the client.
 - `records`: the decoded form of a Bind.

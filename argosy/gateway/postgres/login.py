@@ -1,6 +1,10 @@
 """The startup of a connection: TLS, the startup packet, and the proof of the password."""
 
+import hashlib
+import hmac
 import os
+import re
+from base64 import b64decode, b64encode
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Final
@@ -11,11 +15,11 @@ from argosy.gateway.base.channel import Channel, Disconnected
 from argosy.gateway.postgres import backend_messages as out
 from argosy.gateway.postgres import frontend_messages as frontend
 from argosy.gateway.postgres.framing import HEADER, TERMINATE
-from argosy.gateway.postgres.scram import ScramExchange
 from argosy.node.base.permissions import NAMELESS, is_user_name
 from argosy.node.transport.tls import TlsPipe
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.sql.base.errors import SqlError
+from argosy.txn.access.passwords import Verifier
 from argosy.txn.protocol.errors import Unavailable
 
 ALPN_PROTOCOL: Final = "postgresql"
@@ -24,6 +28,12 @@ NAME_CHARS_MAX: Final = 63
 NONCE_BYTES: Final = 18
 _TLS_HANDSHAKE: Final = 0x16  # the first byte of a client that starts TLS without asking
 _PASSWORD_MESSAGE: Final = ord("p")
+
+MECHANISM: Final = b"SCRAM-SHA-256"
+BOUND_MECHANISM: Final = b"SCRAM-SHA-256-PLUS"
+_BINDING: Final = b"p=tls-server-end-point"
+_CLIENT_FIRST: Final = re.compile(rb"((n|y|p=[^,]+),,)(n=[^,]*,r=([!-+\--~]+)(?:,.*)?)", re.DOTALL)
+_CLIENT_FINAL: Final = re.compile(rb"(c=([^,]*),r=([^,]*)(?:,.*)?),p=([A-Za-z0-9+/]{43}=)", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,3 +197,51 @@ class Login:
             self._unread += await self._channel.receive()
         data, self._unread = self._unread[:count], self._unread[count:]
         return data
+
+
+def _malformed_scram(problem: str) -> SqlError:
+    return SqlError("08P01", f"malformed SCRAM message: {problem}")
+
+
+class ScramExchange:
+    """The server's side of SCRAM-SHA-256 (RFC 5802 and RFC 7677), with `tls-server-end-point` channel binding.
+
+    As in PostgreSQL, the user is the one of the startup packet, and the name inside the exchange is ignored.
+    `nonce` must be random. `end_point` identifies the TLS certificate, and is empty without one.
+    """
+
+    def __init__(self, verifier: Verifier, nonce: bytes, end_point: bytes) -> None:
+        self.mechanisms = (BOUND_MECHANISM, MECHANISM) if end_point else (MECHANISM,)
+        self._verifier, self._nonce, self._end_point = verifier, b64encode(nonce), end_point
+        self._binding = self._transcript = b""
+
+    def challenge(self, mechanism: bytes, client_first: bytes) -> bytes:
+        """Return the server's first message. Raises 08P01."""
+        match = _CLIENT_FIRST.fullmatch(client_first)
+        if mechanism not in self.mechanisms or match is None:
+            raise _malformed_scram("the mechanism or the first message is invalid")
+        header, flag, bare, client_nonce = match.groups()
+        # With `y`, the client could bind but saw no offer. If there was one, it was removed in transit.
+        allowed = (_BINDING,) if mechanism == BOUND_MECHANISM else (b"n",) if self._end_point else (b"n", b"y")
+        if flag not in allowed:
+            raise _malformed_scram("the channel binding does not match the server's offer")
+        self._binding = b64encode(header + (self._end_point if flag == _BINDING else b""))
+        self._nonce = client_nonce + self._nonce
+        server_first = b"r=%b,s=%b,i=%d" % (self._nonce, b64encode(self._verifier.salt), self._verifier.iterations)
+        self._transcript = bare + b"," + server_first
+        return server_first
+
+    def verify(self, client_final: bytes) -> bytes | None:
+        """Return the server's last message, or None if the password is wrong. Raises 08P01."""
+        match = _CLIENT_FINAL.fullmatch(client_final)
+        if match is None:
+            raise _malformed_scram("the last message is invalid")
+        without_proof, binding, nonce, proof = match.groups()
+        if binding != self._binding or nonce != self._nonce:
+            raise _malformed_scram("the channel binding or the nonce does not match")
+        verifier, transcript = self._verifier, self._transcript + b"," + without_proof
+        signature = hmac.digest(verifier.stored_key, transcript, "sha256")
+        client_key = bytes(one ^ other for one, other in zip(b64decode(proof), signature, strict=True))
+        if not hmac.compare_digest(hashlib.sha256(client_key).digest(), verifier.stored_key):
+            return None
+        return b"v=" + b64encode(hmac.digest(verifier.server_key, transcript, "sha256"))

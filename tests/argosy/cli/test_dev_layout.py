@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.cli import main
-from argosy.cli.dev import layout, messages
+from argosy.cli.dev import layout, supervisor
 from argosy.cli.support.options import DEFAULT_ADDRESS
 
 
@@ -16,8 +16,8 @@ def test_nodes_get_consecutive_ports_from_the_default_address(tmp_path, monkeypa
     port = main.commands["dev"].make_context("dev", []).params["port"]
     addresses = [each.listen for each in layout.plan_nodes(tmp_path, None, port)]
     assert addresses == [DEFAULT_ADDRESS, "127.0.0.1:4481", "127.0.0.1:4482"]
-    assert "--connect" not in "".join(messages.connection_lines(addresses))
-    assert "argosy sql --connect 127.0.0.1:4481" in "".join(messages.connection_lines(addresses[1:]))
+    assert "--connect" not in "".join(supervisor.connection_lines(addresses))
+    assert "argosy sql --connect 127.0.0.1:4481" in "".join(supervisor.connection_lines(addresses[1:]))
 
 
 def test_existing_members_start_first_and_are_never_left_out(tmp_path):

@@ -86,7 +86,7 @@ def test_a_restore_that_matches_nothing_names_a_backup_with_the_data(cli, tmp_pa
     assert "1 row from backup 2" in cli(f"{restore} --table r --to back --backup-before {third.timestamp}")
     assert "no intact backup" in cli(f"{restore} --table r --to old --backup-before {first.timestamp}", status=1)
 
-    monkeypatch.setattr("argosy.backup.copies.search.THOROUGH_BYTES", 0)
+    monkeypatch.setattr("argosy.backup.copies.job.THOROUGH_BYTES", 0)
     cli("put gone/1 x")
     cli(f"backup {tmp_path}")
     cli("delete gone/1")

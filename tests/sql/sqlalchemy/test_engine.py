@@ -8,7 +8,7 @@ import pytest
 import sqlalchemy as sa
 
 import argosy
-from argosy.sqlalchemy.urls import connect_arguments
+from argosy.sqlalchemy.dialect import connect_arguments
 
 SERIES = sa.text("SELECT n FROM generate_series(1, 3000) AS s (n)")
 

@@ -5,7 +5,7 @@ from base64 import b64decode
 import pytest
 
 from argosy.gateway.postgres import framing
-from argosy.gateway.postgres.scram import BOUND_MECHANISM, MECHANISM, ScramExchange
+from argosy.gateway.postgres.login import BOUND_MECHANISM, MECHANISM, ScramExchange
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type, text_decoder, text_encoder
 from argosy.sql.base.errors import SqlError
 from argosy.txn.access.passwords import derive_verifier

@@ -1,7 +1,6 @@
 """The data that placement rules name, and its translation into the spans that the placement driver knows.
 
 - `subjects`: the identity of a rule's data.
-- `tables`: a copy of the names and the storage of one database's tables.
 - `follower`: the task that keeps the spans of databases and tables current.
 - `messages`: the requests of loads and backups.
 - `service`: their handlers.

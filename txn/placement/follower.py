@@ -11,7 +11,7 @@ from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.errors import ArgosyError, Malformed
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.base.sql_layout import id_end
+from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, database_prefix, id_end
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.new_storage import Execute, place_new_storage
 from argosy.ranges.placement.protocol.config import OPERATOR_BUDGET, RULE_SPANS_MAX
@@ -30,10 +30,10 @@ from argosy.txn.placement.subjects import (
     sql_subject,
     storage_spans,
 )
-from argosy.txn.placement.tables import DatabaseTables
+from argosy.txn.protocol.catalog_log import LOG_SUFFIX, decode_log, keys_between
 from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX, PREFIX_END, is_storage
 from argosy.txn.sql_catalog.databases import database_names
-from argosy.txn.sql_catalog.owners import DECODING_ERRORS, visit_rows
+from argosy.txn.sql_catalog.owners import DECODING_ERRORS, TableStorage, table_storage, visit_rows
 
 MARKER_SECONDS: Final = 10.0  # The removal of a drop marker changes no catalog version, so it is looked for this often.
 CATCH_UP_SECONDS: Final = 0.05
@@ -42,6 +42,48 @@ STALE_RULES: Final = (
     "the placement rules cannot be brought up to date, because the SQL catalog is unavailable; "
     "`argosy status` shows the unavailable ranges"
 )
+
+
+class _DatabaseTables:
+    """A copy of the names and the storage of one database's tables, which follows the catalog's change log (rule SC1).
+
+    `by_id` has the tables as of the last `advance` that has finished.
+    """
+
+    def __init__(self, database_id: int) -> None:
+        self.by_id: dict[int, TableStorage] = {}
+        self.version_key = catalog_key(database_id, CatalogPart.VERSION)
+        self._catalog = database_prefix(database_id)
+        self._prefix = catalog_key(database_id, CatalogPart.TABLES)
+        self._version: bytes | None = None
+        self._by_key: dict[bytes, TableStorage] = {}
+
+    def advance(self, snapshot: KvTransaction, version: bytes | None) -> Coro[None]:
+        """Move to the snapshot's catalog `version`. A dropped database has none, and no tables.
+
+        Raises one of `DECODING_ERRORS` for a damaged descriptor.
+        """
+        if version == self._version:
+            return
+        tables: dict[bytes, TableStorage] = {}
+
+        def add_row(key: bytes, descriptor: bytes | None) -> None:
+            if descriptor is None:
+                tables.pop(key, None)
+            else:
+                tables[key] = table_storage(descriptor)
+
+        log = decode_log((yield from snapshot.get(self.version_key + LOG_SUFFIX)))
+        if version and self._version and (logged := keys_between(log, version, self._version)) is not None:
+            tables.update(self._by_key)
+            keys = sorted({self._catalog + each for each in logged if (self._catalog + each).startswith(self._prefix)})
+            for key, descriptor in zip(keys, (yield from snapshot.get_many(keys)), strict=True):
+                add_row(key, descriptor)
+        elif version:
+            yield from visit_rows(add_row, snapshot, self._prefix)
+        self._version = version
+        self._by_key = tables
+        self.by_id = {each.id: each for each in tables.values()}
 
 
 class _Unlisted:
@@ -89,7 +131,7 @@ class RuleFollower:
         self.unreadable: tuple[bytes, ...] = ()
         self._router = router
         self._database = KvDatabase(router, SQL_SPACE)
-        self._tables: dict[int, DatabaseTables] = {}
+        self._tables: dict[int, _DatabaseTables] = {}
         self._inputs: tuple[object, ...] = ()
         self._updated_at = -inf
         self._is_running = False
@@ -115,7 +157,7 @@ class RuleFollower:
         self._started_updates += 1
         rules = {subject: each for each in catalog.placement_rules.values() if (subject := sql_subject(each))}
         databases = sorted({each.database_id for each in rules})
-        self._tables = {each: self._tables.get(each) or DatabaseTables(each) for each in databases}
+        self._tables = {each: self._tables.get(each) or _DatabaseTables(each) for each in databases}
         # A restore writes the SQL catalog last, so its tables would seem to be gone.
         if not rules or catalog.is_restoring:
             self._last_complete_update = self._started_updates

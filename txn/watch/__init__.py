@@ -12,8 +12,7 @@ Shared:
 In the client:
 
 - `client`: `KvWatch`, which decides what to ask each range.
-- `buffer`: `Batch` and `Change`, and the buffer that puts the changes of several ranges in order.
-- `frontier`: the resolved timestamp of each part of a span.
+- `buffer`: `Batch`, `Change`, the frontier, and the buffer that puts the changes of several ranges in order.
 - `hub`: the subscriptions that all watches of one connection share, one per node.
 
 On the node:

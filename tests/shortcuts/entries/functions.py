@@ -62,7 +62,7 @@ SHORTCUTS = (
         """node.raft.membership:encode_configuration node.raft.membership:decode_configuration
         ranges.base.descriptor:replica_descriptors""",
     ),
-    memoized("leaf-layouts", "first-reads", "node.storage.state.cold.leaf_check:_uniform_layout"),
+    memoized("leaf-layouts", "first-reads", "node.storage.state.cold.quick_verify:_uniform_layout"),
     memoized("marker-ids", "long-keys", "node.storage.state.long_keys:_node_id"),
     memoized(
         "table-attributes",

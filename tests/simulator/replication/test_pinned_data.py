@@ -38,7 +38,7 @@ from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
-from argosy.txn.placement import follower, tables
+from argosy.txn.placement import follower
 from tests.simulator.zone_scenarios import ZonedCluster
 from tests.txn.access.support import RULES, change
 
@@ -197,8 +197,8 @@ def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
 def test_schema_change_makes_the_follower_read_only_its_descriptor(regions, monkeypatch):
     regions.sql("; ".join(CREATE.format(name) for name in "abc"))
     regions.pin("eu", database="argosy")
-    decoded, decode = [], tables.table_storage
-    monkeypatch.setattr(tables, "table_storage", lambda stored: decoded.append(decode(stored).name) or decode(stored))
+    decoded, decode = [], follower.table_storage
+    monkeypatch.setattr(follower, "table_storage", lambda stored: decoded.append(decode(stored).name) or decode(stored))
     regions.sql("TRUNCATE b")
     assert regions.tables() == dict.fromkeys("abc", "eu")
     assert decoded == ["b"]

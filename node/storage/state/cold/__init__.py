@@ -1,6 +1,5 @@
 """Reads of rows that are not verified yet, or not in memory.
 
-- `leaf_check`: checks the rows of leaves in bulk.
 - `quick_verify`: shows cheaply that segments are intact.
 - `first_pass`: the child process that verifies a large store after a start.
 - `clean_stop`: keeps an unchanged store verified across a restart.

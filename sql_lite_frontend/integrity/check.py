@@ -13,11 +13,11 @@ from argosy.sql.integrity.indexes import IndexComparison
 from argosy.sql.integrity.reader import Progress, TableReader
 from argosy.sql.integrity.report import Damage, OutdatedIndex, Report, TableFindings, Unchecked
 from argosy.sql.integrity.rows import find_orphans, row_rules
-from argosy.sql.integrity.storage import StorageCheck
 from argosy.sql.planner.stored.host_data import Validity, validity_of
 from argosy.sql.storage.catalog import Table, all_tables
 from argosy.sql.storage.databases import DEFAULT_NAMES, created_databases, keyspace_of
 from argosy.sql.storage.index_entries import tuple_getter
+from argosy.sql.storage.key_encoding import dropped_key, table_prefix
 from argosy.sql.storage.row_decoder import KeyValues
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
@@ -51,7 +51,7 @@ class SqlCheck:
         self.report = Report()
         self._workspace = workspace
         self._progress = progress
-        self._storage = StorageCheck()
+        self._storage = _StorageCheck()
 
     def check_database(self, snapshot: KvTransaction, database: str = DEFAULT_NAMES[0]) -> Coro[None]:
         """Check the tables in the keyspace of a snapshot."""
@@ -112,3 +112,28 @@ class SqlCheck:
                 yield from DuplicateSearch(reader, index, findings, self._workspace).run()
         self.report.tables += 1
         self.report.indexes += len(comparisons)
+
+
+class _StorageCheck:
+    """The search for storage that has two owners, or that is in use although it is marked as dropped.
+
+    It covers all databases, and remembers the first owner of each key prefix.
+    """
+
+    def __init__(self) -> None:
+        self._owners: dict[bytes, str] = {}
+
+    def check_table(self, database: str, table: Table, snapshot: KvTransaction, findings: TableFindings) -> Coro[None]:
+        """Check the storage of a table and of each of its indexes."""
+        table_owner = f"table {quote_unless_plain(table.name)} of database {database}"
+        for index in (table.primary_index, *table.indexes):
+            if index.is_primary:
+                prefix = table_prefix(table.storage_id)
+                owner = table_owner
+            else:
+                prefix = table.index_prefix(index)
+                owner = f"index {quote_unless_plain(index.name)} of {table_owner}"
+            if (first_owner := self._owners.setdefault(prefix, owner)) != owner:
+                findings.add(Damage.SHARED_ROWS if index.is_primary else Damage.SHARED_INDEX, index.name, first_owner)
+            if (yield from snapshot.get(dropped_key(prefix))) is not None:
+                findings.add(Damage.MARKED_STORAGE, index.name, owner)

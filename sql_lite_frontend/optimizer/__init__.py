@@ -14,7 +14,6 @@
     inverted.py               finds the conditions that a GIN index can serve
     estimates/                estimates rows and costs
     search/                   chooses indexes, the order and the methods of joins, and the places of sorts
-    late_outputs.py           computes the outputs of a flattened LATERAL that may fail above its join
     late_subqueries.py        moves subqueries above the joins, filters and limits that do not need them
     limits.py                 passes limits down
     materialization.py        caches scans inside correlated subqueries

@@ -3,24 +3,40 @@
 It applies to a conjunct of a filter, where NULL and false have the same effect. The subquery must not be volatile, and
 may use the outer row only in conditions that can move up into the join. A join evaluates the subquery's other
 conditions for rows that those exclude, so a correlated subquery also stays if one of them needs a guard.
+
+The outputs of a flattened LATERAL that may fail are computed above the join, and so only for its matches.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
+from argosy.sql.base.types import Type
 from argosy.sql.expression import nodes
-from argosy.sql.expression.nodes import Constant, Expression, Field, Operation, Parameter, conjoin, split_conjuncts
-from argosy.sql.optimizer.filter_pushdown import Conjuncts, fold, push_filters
+from argosy.sql.expression.nodes import (
+    Constant,
+    Expression,
+    Field,
+    Operation,
+    Parameter,
+    conjoin,
+    is_larger,
+    referenced_fields,
+    split_conjuncts,
+    substitute,
+)
+from argosy.sql.optimizer.filter_pushdown import TRUE, Conjuncts, fold, push_filters
 from argosy.sql.optimizer.outer_joins import is_unique, non_null_fields
 from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, map_children
 from argosy.sql.planner import effects, plan
 lazy from argosy.sql.optimizer.conditions import equality, split_join_keys
-lazy from argosy.sql.optimizer.late_outputs import LateOutputs, lift_outputs, take_late_outputs, with_late_outputs
 
 JOINED_MAX = 16  # of the subqueries of one filter. Each join makes the plan deeper.
+
+OUTPUT_NODES_MAX = 1_000  # Each level of nested queries can double the size of an output.
+LateOutputs = dict[Expression, Expression]  # the value of each field
 
 
 class _Test(NamedTuple):
@@ -53,7 +69,7 @@ def join_subqueries(node: plan.Node, uncorrelated: Mapping[int, plan.Node], abov
         node, lambda each: join_subqueries(each, {} if isinstance(node, plan.Recursive) else uncorrelated, above)
     )
     if follows_join and isinstance(node, plan.Join) and isinstance(node.left, plan.Project):
-        return lift_outputs(node, node.left, above)
+        return _lift_outputs(node, node.left, above)
     if not isinstance(node, plan.Filter) or _is_sorted(node):
         return node
     source = node.source
@@ -144,14 +160,14 @@ def _flatten(node: plan.Lateral, above: Conjuncts) -> plan.Node | None:
     if _is_sorted(node.source) or _is_sorted(query) or not split_join_keys(conjuncts, right)[0]:
         return None
     late = LateOutputs()
-    right = take_late_outputs(right, _tested_early(right, (*conjuncts, *above), node.outer), late)
+    right = _take_late_outputs(right, _tested_early(right, (*conjuncts, *above), node.outer), late)
     moved = tuple(nodes.substitute(each, late.get) for each in pulled)
     if plan.uses_parameters(right, outer) or effects.needs_guard((right, *moved, *above)):
         return None
     condition = conjoin(*(_with_outer_values(each, outer) for each in moved))
     join = plan.Join(node.source, right, "left" if node.outer else "inner", condition)
     late = {field: _with_outer_values(value, outer) for field, value in late.items()}
-    return with_late_outputs(join, late, node.fields) if late else join
+    return _with_late_outputs(join, late, node.fields) if late else join
 
 
 def _tested_early(right: plan.Node, conjuncts: Conjuncts, is_padded: bool) -> set[Field]:
@@ -207,3 +223,59 @@ def _take(condition: Expression | None, outer: Collection[int], pulled: list[Exp
     for each in split_conjuncts(condition):
         (pulled if plan.uses_parameters(each, outer) else kept).append(each)
     return conjoin(*kept)
+
+
+def _take_late_outputs(node: plan.Node, tested: Set[Field], late: LateOutputs) -> plan.Node:
+    """Move the outputs that may fail to `late`, and produce their inputs instead. Those that conditions use stay."""
+    match node:
+        case plan.Filter():
+            tested = tested | referenced_fields(node.condition).keys()
+            return replace(node, source=_take_late_outputs(node.source, tested, late))
+        case plan.Join() if not node.full:
+            tested = tested | referenced_fields(node.condition).keys()
+            right = _take_late_outputs(node.right, tested, late) if node.kind == "inner" else node.right
+            return replace(node, left=_take_late_outputs(node.left, tested, late), right=right)
+        case plan.Project():
+            return _divide_outputs(node, tested, late)
+    return node
+
+
+def _divide_outputs(node: plan.Project, tested: Set[Field], late: LateOutputs) -> plan.Project:
+    outputs = dict(zip(node.fields, node.expressions, strict=True))
+    inner = LateOutputs()
+    needed = referenced_fields(*(value for field, value in outputs.items() if field in tested))
+    source = _take_late_outputs(node.source, needed.keys(), inner)
+    values = {field: substitute(value, inner.get) for field, value in outputs.items()}
+    if any(value is not outputs[field] and is_larger(value, OUTPUT_NODES_MAX) for field, value in values.items()):
+        return node
+    early: dict[Field, Expression] = {}
+    for field, value in values.items():
+        if field in tested or not effects.may_fail_for_some_rows(value):
+            early[field] = value
+        else:
+            late[field] = value
+            early |= {each: each for each in referenced_fields(value)}
+    return plan.Project(source, tuple(early.values()), tuple(early))
+
+
+def _with_late_outputs(join: plan.Join, late: LateOutputs, fields: tuple[Field, ...]) -> plan.Project:
+    """Return the `fields` of a join. The late ones are NULL in a padded row."""
+    if join.outer:
+        matched = Field("matched", Type.BOOLEAN, True)
+        right = join.right
+        join = replace(join, right=plan.Project(right, (*right.fields, TRUE), (*right.fields, matched)))
+        late = {field: _only_if(matched, value) for field, value in late.items()}
+    return plan.Project(join, tuple(late.get(each, each) for each in fields), fields)
+
+
+def _only_if(condition: Expression, value: Expression) -> Operation:
+    return Operation("case", (condition, value, Constant(None, value.type)), value.type, True, declared=value.declared)
+
+
+def _lift_outputs(join: plan.Join, left: plan.Project, conditions: tuple[Expression, ...]) -> plan.Node:
+    """Move the projection of a join's `left` side above it, so that the search can order it with the joins below."""
+    if not referenced_fields(*conditions).keys().isdisjoint(set(left.fields).difference(left.source.fields)):
+        return join
+    values = LateOutputs(zip(left.fields, left.expressions, strict=True))
+    lifted = replace(join, left=left.source)
+    return plan.Project(lifted, tuple(values.get(each, each) for each in join.fields), join.fields)

@@ -16,7 +16,6 @@ dml.py                 INSERT, UPDATE and DELETE
 with_writes.py         those statements inside WITH
 merge.py               MERGE
 insert_rows.py         the complete rows of an INSERT
-uniform_values.py      the columns of a long VALUES list that one expression converts
 columns.py             the rules for writing to columns
 check_constraints.py   CHECK constraints
 stored/                the SQL text in the catalog: defaults, index expressions and views

@@ -9,7 +9,7 @@ from math import inf
 from operator import itemgetter
 from typing import Final
 
-from argosy.node.base.coroutine import Coro
+from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.node.base.decimals import call_in_own_context
 from argosy.sql.base.datatypes.definition import Converter
@@ -29,7 +29,6 @@ from argosy.sql.postgres.portals import Portal
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.postgres.state import NOTICES_MAX
 from argosy.sql.postgres.statements import Prepared
-from argosy.sql.postgres.timeout import with_timeout
 from argosy.sql.session.executemany import RowReader, StoredRows
 from argosy.sql.session.result import Result
 from argosy.sql.storage.login_settings import LoginSettings
@@ -80,7 +79,7 @@ class DirectSession:
     def execute(self, text: str, parameters: Parameters = ()) -> Coro[Result]:
         """Return the coroutine that executes one statement, whose parameters are `$1` and so on."""
         self.session.try_sync()  # This closes the cursors of a transaction that the caller has rolled back.
-        return self._complete(text, with_timeout(self.session, self._execute_one(text, parameters)))
+        return self._complete(text, _with_timeout(self.session, self._execute_one(text, parameters)))
 
     def execute_many(self, text: str, rows: Iterable[Parameters]) -> Coro[int]:
         """Return the coroutine that executes a statement for each row, atomically, and counts the written rows."""
@@ -172,7 +171,7 @@ class DirectSession:
                 if position == 1 and (yield from self._insert_rest(rows[1:])):
                     total += len(rows) - 1
                     break
-                result = yield from with_timeout(self.session, self._execute(text, each, is_last=False))
+                result = yield from _with_timeout(self.session, self._execute(text, each, is_last=False))
                 total += max(0, result.count)
         return total
 
@@ -290,3 +289,58 @@ def _element_text(value: Value) -> str:
         return "NULL"
     text = _text_of(value)
     return text if isinstance(value, list) else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+class _Outcome:
+    """The result or the error of an instruction that runs in the background."""
+
+    def __init__(self) -> None:
+        self.value: object = None
+        self.error: Exception | None = None
+        self.is_ready = Signal()
+
+    def perform(self, instruction: object) -> Coro[None]:
+        """Execute an instruction, and set `is_ready`."""
+        try:
+            self.value = yield instruction
+        except Exception as error:
+            self.error = error
+        self.is_ready.set()
+
+
+def _with_timeout[T](session: PostgresSession, statement: Coro[T]) -> Coro[T]:
+    """Return a coroutine that runs a statement, and raises 57014 at the session's timeout unless it is committing.
+
+    A direct session has no gateway to run the timer of `statement_timeout`.
+    """
+    seconds = session.state.settings.statement_timeout
+    return _run_for(seconds, session, statement) if seconds else statement
+
+
+def _run_for[T](seconds: float, session: PostgresSession, statement: Coro[T]) -> Coro[T]:
+    """Step the statement here, where Ctrl-C reaches it. Only its waits run in the background."""
+    now = session.engine.now
+    deadline = now() + seconds
+    outcome = _Outcome()
+    try:
+        while True:
+            try:
+                instruction = statement.send(outcome.value) if outcome.error is None else statement.throw(outcome.error)
+            except StopIteration as end:
+                result: T = end.value
+                return result
+            outcome = _Outcome()
+            yield Spawn(outcome.perform(instruction), is_awaited=True)
+            while not outcome.is_ready.is_set and now() < deadline:
+                yield from Wait(outcome.is_ready, deadline - now())
+            if now() >= deadline:
+                if session.interrupt(_timeout_error()):
+                    raise _timeout_error()
+                yield from Wait(outcome.is_ready)
+    finally:
+        outcome.error = None  # The error's traceback refers to this frame.
+        statement.close()
+
+
+def _timeout_error() -> SqlError:
+    return SqlError("57014", "canceling statement due to statement timeout")

@@ -9,5 +9,4 @@ values.py       the encoding of arguments and results
 checker.py      validation of an untrusted program, and the estimate of its cost
 columns.py      the columns that a program reads, and expressions over them
 evaluation.py   compilation and execution over slices of stored rows or cached columns
-ranking.py      the choice of the first rows of an order
 """

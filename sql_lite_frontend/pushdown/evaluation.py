@@ -27,10 +27,10 @@ from argosy.sql.pushdown.program import (
     PATTERN_CHARS_MAX,
     SINGLE,
     TOP_ROWS_MAX,
+    Direction,
     Program,
     decode_program,
 )
-from argosy.sql.pushdown.ranking import contenders, first_positions
 from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
@@ -43,6 +43,8 @@ COMPILE_WORK = 16  # the cost of compiling a node, in scanned keys
 PROGRAM_CACHE_SIZE = 128
 
 Slice = list[bytes] | DecodedSlice
+
+SAMPLE_STEP = 16
 
 
 class CompiledProgram:
@@ -198,11 +200,11 @@ class _Top(_Run):
         order, held = self._compiled.program.order, self._stored
         batch, flags = self._filter(values)
         columns = [each.evaluate(batch, self._arguments) for each in self._compiled.sort_keys]
-        chosen = contenders(columns[0], self._keys[0], order[0], self._count)
+        chosen = _contenders(columns[0], self._keys[0], order[0], self._count)
         if not chosen:
             return
         keys = [[*old, *map(new.__getitem__, chosen)] for old, new in zip(self._keys, columns, strict=True)]
-        best = first_positions(keys, order, self._count)
+        best = _first_positions(keys, order, self._count)
         origins = range(batch.row_count) if flags is None else list(compress(range(len(flags)), flags))
         fetch = values.fetch if isinstance(values, DecodedSlice) else values.__getitem__
         self._keys = [list(map(each.__getitem__, best)) for each in keys]
@@ -300,3 +302,29 @@ class _RealSum(Sum):
             terms = [self.total or 0.0, self.residual, *values]
             self.total = math.fsum(terms)
             self.residual = math.fsum((*terms, -self.total))
+
+
+def _contenders(column: Values, held: Values, direction: Direction, count: int) -> Sequence[int]:
+    """Return the positions of a first sort key, without most of those that `count` other values strictly precede.
+
+    Those values come from `held`, which belongs to other rows, or else from a sample of the column.
+    """
+    known = [each for each in (held if len(held) >= count else column[::SAMPLE_STEP]) if each is not None]
+    if len(known) < count:
+        return range(len(column))
+    bound = sorted(known, reverse=direction.descending)[count - 1]
+    keeps_nulls = direction.nulls_first
+    if direction.descending:
+        return [at for at, each in enumerate(column) if (keeps_nulls if each is None else not each < bound)]
+    return [at for at, each in enumerate(column) if (keeps_nulls if each is None else not bound < each)]
+
+
+def _first_positions(keys: Sequence[Values], order: Sequence[Direction], count: int) -> list[int]:
+    """Return the ascending positions of the first `count` rows. Among equal rows, the earlier ones come first."""
+    positions = list(range(len(keys[0])))
+    for column, direction in zip(reversed(keys), reversed(order), strict=True):
+        nulls = [each for each in positions if column[each] is None]
+        others = [each for each in positions if column[each] is not None] if nulls else positions
+        others.sort(key=column.__getitem__, reverse=direction.descending)
+        positions = nulls + others if direction.nulls_first else others + nulls
+    return sorted(positions[:count])

@@ -8,7 +8,6 @@
     meta_commands.py  the commands that start with a backslash or a dot
     describe.py       the commands that describe the connection, tables, indexes and functions
     administration.py the statements on databases, owners and privileges
-    editor.py         the external editor of `\\e`
     cancellation.py   Ctrl-C handling
     catalog_cache.py  cached table descriptors
     dump/             `.dump`; imports none of the modules above

@@ -4,18 +4,22 @@ This module holds the command table, the help and the small commands. The larger
 `sql_lite_frontend/shell/describe.py`, `sql_lite_frontend/shell/dump/` and `sql_lite_frontend/shell/transfer/`.
 """
 
+import os
 import re
+import shlex
+import subprocess
 from collections.abc import Callable
 from difflib import get_close_matches
 from itertools import compress, islice
 from pathlib import Path
 from shutil import get_terminal_size
+from tempfile import TemporaryDirectory
 from textwrap import wrap
 from typing import TextIO
 
 from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
-from argosy.sql.base.limits import BATCH_ROWS
+from argosy.sql.base.limits import BATCH_ROWS, STATEMENT_BYTES_MAX
 from argosy.sql.base.rows import Rows
 from argosy.sql.shell import describe, script
 from argosy.sql.shell.console.arguments import split_word
@@ -23,7 +27,6 @@ from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import FORMATTERS
 from argosy.sql.shell.console.splitter import is_complete
 from argosy.sql.shell.dump.command import dump_tables
-from argosy.sql.shell.editor import edit_text
 from argosy.sql.shell.psql_copy import syntax
 from argosy.sql.shell.psql_copy.command import copy_rows
 from argosy.sql.shell.transfer import exporter, importer
@@ -45,6 +48,10 @@ COMMAND_NAME = re.compile(r"[^\s(]*")
 # pg_dump writes a name with special characters as a connection string.
 DUMPED_DATABASE = re.compile(r"""-reuse-previous=on "dbname='(.*)'"\Z""")
 TOGGLE_VALUES = {"": None, "on": True, "off": False}
+
+DEFAULT_EDITOR = "vi"
+EDITED_FILE_MODE = 0o600
+EDITOR_HINT = "set VISUAL or EDITOR to the command of an editor that waits until the file is closed"
 
 
 class MetaCommand(Record):
@@ -140,7 +147,7 @@ def _edit(shell: "Shell", _: str) -> None:
     text = shell.draft or shell.last_statement
     if text and not shell.draft:
         text += ";" if is_complete(f"{text};") else "\n;"
-    edited = edit_text(f"{text}\n" if text else "", shell.screen.interactive).rstrip()
+    edited = _edit_text(f"{text}\n" if text else "", shell.screen.interactive).rstrip()
     shell.canceller.interrupts = 0  # A Ctrl-C in the editor was meant for the editor.
     if edited == text:  # Leaving the editor without saving must not repeat a write.
         shell.screen.print_status("nothing was changed, so nothing was run")
@@ -149,6 +156,32 @@ def _edit(shell: "Shell", _: str) -> None:
     else:
         shell.draft = shell.draft and ""
         _run_nested(shell, edited, "")
+
+
+def _edit_text(text: str, interactive: bool) -> str:
+    """Open `text` in `$VISUAL` or `$EDITOR`, and return what was saved. Raises `ShellError` if the editor fails.
+
+    The file has a private directory, which also hides the editor's backup files and is deleted afterwards. Unless the
+    shell is `interactive`, the editor gets no input, because it would consume the rest of a piped script.
+    """
+    command = os.environ.get("VISUAL", "").strip() or os.environ.get("EDITOR", "").strip() or DEFAULT_EDITOR
+    with TemporaryDirectory(prefix="argosy-") as directory:
+        path = Path(directory, "statement.sql")
+        path.touch(EDITED_FILE_MODE)
+        path.write_bytes(text.encode(errors="surrogatepass"))
+        try:
+            status = subprocess.call([*shlex.split(command), path], stdin=None if interactive else subprocess.DEVNULL)
+        except (OSError, ValueError) as error:
+            raise ShellError(f"cannot start the editor {command}: {error}", EDITOR_HINT) from None
+        if status:
+            raise ShellError(f"the editor {command} exited with status {status}, so nothing was run")
+        if path.stat().st_size > STATEMENT_BYTES_MAX:
+            message = f"the edited text is longer than the limit of {STATEMENT_BYTES_MAX} bytes"
+            raise ShellError(message, "save it in a file, and run that with \\i FILE")
+        try:
+            return path.read_bytes().decode("utf-8-sig")
+        except UnicodeDecodeError:
+            raise ShellError("the edited text is not valid UTF-8", "make the editor save it as UTF-8") from None
 
 
 def _parse_toggle(argument: str, current: bool) -> bool:

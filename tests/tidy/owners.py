@@ -60,7 +60,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "regex": (
         "sql_lite_frontend/functions/pg_library/patterns.py",
         "sql_lite_frontend/functions/pg_library/greediness.py",
-        "sql_lite_frontend/functions/pg_library/long_matches.py",
     ),
     "sqlglot": (
         "sql_lite_frontend/parser/parser.py",

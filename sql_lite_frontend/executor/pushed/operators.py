@@ -1,21 +1,23 @@
 """The scan that runs a program at the ranges, and the aggregation that merges partial aggregates.
 
 Wherever the ranges do not run the program, the scan reads stored rows and computes the same output itself.
+
+An index with buckets has a scan for each, and those scans share their round trips.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import NamedTuple
+from operator import itemgetter
+from typing import NamedTuple, Protocol
 
 from argosy.node.base.codec import replace_fields
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.config import SCAN_ROWS_MAX
-from argosy.sql.base.rows import Rows, Value
+from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.aggregation import CompiledAggregation, HashAggregate
 from argosy.sql.executor.operators import ExecutionContext, Operator, OperatorFactory, compile_row_count
-from argosy.sql.executor.pushed.buckets import MergedBuckets, UnorderedBuckets
 from argosy.sql.executor.pushed.translation import (
     PARTIAL_AGGREGATES,
     Pushdown,
@@ -25,6 +27,7 @@ from argosy.sql.executor.pushed.translation import (
     push_scan,
     with_join_keys,
 )
+from argosy.sql.executor.query.interleaving import interleave
 from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.scan import IndexLookup, ScanDecoder, SpanEvaluator, SpanScan, build_map, page_sizes
 from argosy.sql.expression.compiler import BatchFunction, compile_filter, compile_projection, compile_values
@@ -34,6 +37,9 @@ from argosy.sql.functions.aggregate import Average
 from argosy.sql.planner import plan
 from argosy.sql.pushdown.program import LIST_VALUES_MAX, TOP_ROWS_MAX
 from argosy.sql.pushdown.values import decode_rows, encode_arguments
+from argosy.sql.storage.buckets import Buckets
+from argosy.sql.storage.descriptors import KeyEncoder
+from argosy.sql.storage.key_encoding import MAX_BYTE
 from argosy.sql.storage.long_keys import LONG_KEY_LENGTH_MIN
 from argosy.sql.storage.row_decoder import KeyValues, RowDecoder
 from argosy.sql.storage.wide_numerics import is_wide, zero_restorer
@@ -120,8 +126,8 @@ class PushedPlan:
         sharing = replace_fields(execution, runs=execution.runs * width)
         scans = [PushedScan(sharing, transaction, self, calls, spans[at::width], limit_hint) for at in range(width)]
         if self.aggregates:
-            return UnorderedBuckets(execution, scans)
-        return MergedBuckets(execution, scans, buckets, self._logical_keys)
+            return _UnorderedBuckets(execution, scans)
+        return _MergedBuckets(execution, scans, buckets, self._logical_keys)
 
     def plain_scan(self, execution: ExecutionContext) -> SpanScan:
         """Create the operator that uses no program."""
@@ -348,3 +354,80 @@ def build_merge(node: plan.GroupBy, pushdown: Pushdown, source: OperatorFactory)
 
 def _pair(total: Value, count: int | None) -> tuple[Value, int | None] | None:
     return None if total is None else (total, count)
+
+
+class _BucketScan(Protocol):
+    """An operator that scans one bucket forwards. It cannot derive from `Operator`, which is compiled."""
+
+    exhausted: bool
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the next batch of rows, or None at the end."""
+        ...
+
+    @property
+    def position(self) -> bytes:
+        """The stored key below which all rows have been returned. The scan must not be exhausted."""
+        ...
+
+
+def _next_of_each(execution: ExecutionContext, scans: Sequence[Operator]) -> Coro[list[Rows]]:
+    yield from execution.transaction.ensure_start_ts()
+    batches = yield from interleave([each.next() for each in scans], is_shared=execution.runs > 1)
+    return [each or [] for each in batches]
+
+
+class _UnorderedBuckets:
+    """An operator for partial aggregates, which need no order."""
+
+    def __init__(self, execution: ExecutionContext, scans: Sequence[Operator]) -> None:
+        self._execution = execution
+        self._scans = scans
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the output for the next part of each scan."""
+        if self.exhausted:
+            return None
+        batches = yield from _next_of_each(self._execution, self._scans)
+        self.exhausted = all(each.exhausted for each in self._scans)
+        return [row for batch in batches for row in batch]
+
+
+@dataclass(slots=True)
+class _BucketInput:
+    """A scan, its rows that wait for other buckets, each with its logical key, and the size of its last batch."""
+
+    scan: _BucketScan
+    waiting: list[tuple[bytes, Row]] = field(default_factory=list)
+    batch_rows: int = 0
+
+
+class _MergedBuckets:
+    """An operator that returns rows in the order of their logical keys, which `keys_of` computes."""
+
+    def __init__(
+        self, execution: ExecutionContext, scans: Sequence[_BucketScan], buckets: Buckets, keys_of: KeyEncoder
+    ) -> None:
+        self._execution = execution
+        self._inputs = [_BucketInput(each) for each in scans]
+        self._buckets = buckets
+        self._keys_of = keys_of
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Continue the scans that are not far ahead, and return the rows that all of them have passed (rule H2)."""
+        if self.exhausted:
+            return None
+        due = [each for each in self._inputs if 2 * len(each.waiting) <= each.batch_rows]
+        batches = yield from _next_of_each(self._execution, [each.scan for each in due])
+        for source, rows in zip(due, batches, strict=True):
+            source.waiting += zip(self._keys_of(rows), rows, strict=True)
+            source.batch_rows = len(rows)
+        positions = [each.scan.position for each in self._inputs if not each.scan.exhausted]
+        passed = min(map(self._buckets.logical_key, positions), default=MAX_BYTE)
+        self.exhausted = not positions
+        ready = [pair for each in self._inputs for pair in each.waiting if pair[0] < passed]
+        for source in self._inputs:
+            source.waiting = [pair for pair in source.waiting if pair[0] >= passed]
+        return [row for _, row in sorted(ready, key=itemgetter(0))]

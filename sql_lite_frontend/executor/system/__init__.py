@@ -2,6 +2,5 @@
 
 scan     the operator that reads a system table
 context  the reads from the database that system tables and functions need
-lock_listing  the locks that pg_locks shows
 origins  the table columns behind the columns of a result
 """

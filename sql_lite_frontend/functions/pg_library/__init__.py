@@ -11,7 +11,6 @@ hashing.py        hashtext
 strings.py        functions of text and bytea
 patterns.py       regular expressions and SIMILAR TO
 greediness.py     the choice between the shortest and the longest match
-long_matches.py   searches in long texts, which run in threads
 times.py          dates, times and intervals
 fields.py         the fields of dates, times and intervals: extraction and truncation
 documents.py      json and jsonb

@@ -2,19 +2,24 @@
 
 Patterns come from clients that share one process, and backtracking can take exponential time. The `regex` library is
 used because, unlike `re`, it can stop a match after a time limit. It also finds the longest match, as POSIX requires.
+
+A search runs in a thread, without the GIL, unless it ends at once. The library checks its time limit only once in 256
+steps, and one step can read the whole text. A search in a long text therefore starts in a thread.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import cache, lru_cache, partial
 from itertools import islice
 from typing import Any
 
 lazy import regex
+lazy from regex import Match, Pattern
 
 from argosy.sql.base.cache import TextBudget
 from argosy.sql.base.errors import SqlError
-from argosy.sql.base.pausing import compile_pattern, paced, paced_sub
+from argosy.sql.base.pausing import Threads, compile_pattern, paced, paced_sub
 from argosy.sql.base.values import PATTERN_CACHE_SIZE
 from argosy.sql.functions.limits import check_length
 from argosy.sql.functions.pg_library.greediness import (
@@ -26,7 +31,6 @@ from argosy.sql.functions.pg_library.greediness import (
     looks_ahead,
     prefers_shortest,
 )
-from argosy.sql.functions.pg_library.long_matches import INLINE_SECONDS, INLINE_WORK_MAX, find_in_batches
 from argosy.sql.functions.registry import in_postgres
 
 MATCH_SECONDS_MAX = 30.0  # of the process's CPU time, which is all that the library can measure
@@ -43,6 +47,15 @@ _REPLACEMENTS = {r"\y": r"\b", r"\Y": r"\B", r"\b": r"\x08", r"\B": r"\\", r"\e"
 _REPLACEMENTS |= {"[[:<:]]": _START, "[[:>:]]": _END}
 _KNOWN_ESCAPES = frozenset("abBefnrtuUvxdswDSWAmMyYZ")
 _FLAG_LETTERS = "cgimnpqstwx"
+
+INLINE_WORK_MAX = 500_000  # the length of the text times that of the pattern
+INLINE_SECONDS = 0.01
+BATCH_MATCHES_MAX = 4_096
+# A thread cannot be stopped. Attempts get growing shares of the time limit, so that a cancelled search ends soon.
+ATTEMPT_SHARES = (1 / 32, 1 / 8, 27 / 32)
+THREADS_MAX = 2  # for each of those attempts, so that a quick search does not wait for the slowest ones
+_THREADS = tuple(Threads("argosy-match", THREADS_MAX, "search a text of this length") for _ in ATTEMPT_SHARES)
+Matches = list["Match[str]"]
 
 
 def _invalid(reason: object) -> SqlError:
@@ -153,9 +166,43 @@ def find_all(text: str, pattern: str, flags: str = "", start: int = 1) -> Iterat
         if start > len(text) + 1:
             return
         is_long = len(text) * len(pattern) > INLINE_WORK_MAX
-        yield from find_in_batches(compiled, text, start - 1, MATCH_SECONDS_MAX, in_threads=is_long)
+        yield from _find_in_batches(compiled, text, start - 1, MATCH_SECONDS_MAX, in_threads=is_long)
     except TimeoutError, MemoryError:
         raise _too_slow() from None
+
+
+def _find_in_batches(
+    compiled: "Pattern[str] | ShortestMatcher", text: str, position: int, timeout: float, in_threads: bool
+) -> Iterator["Match[str]"]:
+    """Yield the matches from `position` on. Raises `TimeoutError` if a batch of them takes more than `timeout`.
+
+    The library counts the CPU time of the whole process, so no search may stay open while the caller has a match.
+    """
+
+    def search(start: int, count: int, seconds: float) -> Matches:
+        return list(islice(compiled.finditer(text, start, timeout=seconds), count))
+
+    count = 1
+    repeated = 0  # A search that starts at an empty match finds it again.
+    while True:
+        batch = partial(search, position, repeated + count)
+        matches = _attempt_search(batch, timeout, in_threads)[repeated:]
+        yield from paced(matches)
+        if len(matches) < count:
+            return
+        position = matches[-1].end()
+        repeated = int(matches[-1].start() == position)
+        count = min(8 * count, BATCH_MATCHES_MAX)
+
+
+def _attempt_search(search: Callable[[float], Matches], timeout: float, in_threads: bool) -> Matches:
+    if not in_threads:
+        with suppress(TimeoutError):
+            return search(INLINE_SECONDS)
+    for share, threads in zip(ATTEMPT_SHARES, _THREADS, strict=True):
+        with suppress(TimeoutError):
+            return threads.call(partial(search, share * timeout))
+    raise TimeoutError
 
 
 def _matches(text: str, pattern: str, flags: str = "") -> bool:
@@ -166,7 +213,7 @@ def _matches(text: str, pattern: str, flags: str = "") -> bool:
     except TimeoutError, MemoryError:
         pass
     try:
-        return any(find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
+        return any(_find_in_batches(compiled, text, 0, MATCH_SECONDS_MAX, in_threads=True))
     except TimeoutError, MemoryError:
         raise _too_slow() from None
 

@@ -6,9 +6,8 @@ stored format: their results must not depend on the release, on Python's version
 characters.py     the classes of characters
 tokens.py         the division of a text into words, numbers, addresses and markup
 dictionaries.py   the lexemes of tokens: lower case, stop words and stems
-query_parsers.py  `to_tsquery` and its three relatives
 matching.py       the evaluation of a query
 ranking.py        `ts_rank` and `ts_rank_cd`
 headlines.py      `ts_headline`
-functions.py      the entries of all functions and operators, and the small ones themselves
+functions.py      the entries of all functions and operators, the small ones themselves, and the query parsers
 """

@@ -1,16 +1,24 @@
-"""The functions and operators of full-text search."""
+"""The functions and operators of full-text search.
 
-from collections.abc import Callable, Iterator
-from functools import partial
+Four functions make a query from text. Each finds an expression, whose operands are then normalized.
+"""
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache, partial
+from typing import NamedTuple
 
 from argosy.sql.base.arrays import Array
-from argosy.sql.base.datatypes.text_search import configurations
+from argosy.sql.base.datatypes.text_search import configurations, queries
 from argosy.sql.base.datatypes.text_search.lexemes import WEIGHTS
 from argosy.sql.base.datatypes.text_search.queries import (
     AND,
     NOT,
     OR,
     Connective,
+    InfixItem,
+    Node,
+    Operand,
     followed_by,
     format_query,
     operands,
@@ -18,14 +26,22 @@ from argosy.sql.base.datatypes.text_search.queries import (
 )
 from argosy.sql.base.datatypes.text_search.vectors import POSITION_MAX, POSITIONS_MAX, Positions, Vector, format_vector
 from argosy.sql.base.errors import SqlError
+from argosy.sql.base.pausing import allow_pause
 from argosy.sql.base.rows import Value
 from argosy.sql.functions.environment import Environment
 from argosy.sql.functions.registry import Function, in_postgres
+from argosy.sql.functions.text_search.characters import LETTER, shape_of
 from argosy.sql.functions.text_search.dictionaries import analyze
 from argosy.sql.functions.text_search.headlines import headline
 from argosy.sql.functions.text_search.matching import Search
-from argosy.sql.functions.text_search.query_parsers import PARSERS
 from argosy.sql.functions.text_search.ranking import DEFAULT_WEIGHTS, rank, rank_by_covers
+from argosy.sql.functions.text_search.tokens import check_document
+
+_IGNORED = r"\s!&|()<"
+_WEB_OPERAND = re.compile(
+    rf'[{_IGNORED}]*+(?:(?P<minus>-)|"(?P<phrase>[^"]*+)"?|(?P<word>.[^{_IGNORED}":]*+))', re.ASCII
+)
+_WEB_OR = re.compile(rf"[{_IGNORED}]*+[Oo][Rr](?=[^\w{LETTER}-]\s*+\S)", re.ASCII)
 
 
 def _to_vector(configuration: int, text: str) -> str:
@@ -79,7 +95,7 @@ def _text_matches(configuration: int, text: str, query: str) -> bool:
 
 
 def _text_has_words(configuration: int, text: str, words: str) -> bool:
-    return _text_matches(configuration, text, PARSERS["plainto_tsquery"](configuration, words))
+    return _text_matches(configuration, text, _QUERY_PARSERS["plainto_tsquery"](configuration, words))
 
 
 def _default_configuration(environment: Environment) -> int:
@@ -105,9 +121,87 @@ def _configurable(name: str, arguments: str, result: str, compute: Callable[...,
     yield _with_default(name, arguments, result, compute)
 
 
+class _Part(NamedTuple):
+    """A subquery without its stop words. Those at the ends of a phrase widen the distance to its neighbors."""
+
+    nodes: list[Node]
+    gap_before: int = 0
+    gap_after: int = 0
+
+
+def _normalize_operand(configuration: int, is_phrase: bool, operand: Operand) -> _Part:
+    nodes: list[Node] = []
+    previous = 0
+    for word in analyze(configuration, operand.lexeme):
+        if word.lexeme:
+            nodes.append(operand._replace(lexeme=word.lexeme))
+            if previous:
+                nodes.append(queries.followed_by(word.position - previous) if is_phrase else AND)
+            previous = word.position
+            queries.check_nodes(len(nodes))
+    return _Part(nodes)
+
+
+def _negate_part(part: _Part) -> _Part:
+    return part._replace(nodes=[*part.nodes, NOT]) if part.nodes else part
+
+
+def _join_parts(node: Connective, left: _Part, right: _Part) -> _Part:
+    nodes = left.nodes + right.nodes
+    queries.check_nodes(len(nodes))
+    if node.distance is None:
+        if left.nodes and right.nodes:
+            return _Part([*nodes, node])
+        return max(left, right, key=lambda each: (len(each.nodes), each.gap_before))
+    gap = left.gap_after + node.distance + right.gap_before
+    if left.nodes and right.nodes:
+        nodes.append(queries.followed_by(gap))
+    return _Part(nodes, left.gap_before if left.nodes else gap, right.gap_after if right.nodes else gap)
+
+
+def _web_items(text: str) -> Iterator[InfixItem]:
+    """Yield a valid expression for any text. It ends with an empty operand, which vanishes like a stop word."""
+    shape = shape_of(text)
+    offset = 0
+    while match := _WEB_OPERAND.match(shape, offset):
+        allow_pause()
+        offset = match.end()
+        if match["minus"]:
+            yield NOT
+            continue
+        start, end = match.span("word" if match["word"] else "phrase")
+        yield Operand(text[start:end])
+        if alternative := _WEB_OR.match(shape, offset):
+            offset = alternative.end()
+        yield OR if alternative else AND
+    yield Operand("")
+
+
+def _one_operand(text: str) -> list[InfixItem]:
+    return [Operand(text)]
+
+
+@lru_cache(queries.CACHED_QUERIES)  # A call with a parameter is evaluated for each row.
+def _parse_query(
+    items: Callable[[str], Iterable[InfixItem]], configuration: int, text: str, is_phrase: bool = True
+) -> str:
+    check_document(text)
+    query = queries.to_postfix(items(text))
+    parts = (_normalize_operand(configuration, is_phrase, each) for each in queries.operands(query))
+    return queries.format_query(queries.fold(query, parts, _negate_part, _join_parts).nodes) if query else ""
+
+
+_QUERY_PARSERS: dict[str, Callable[[int, str], str]] = {
+    "to_tsquery": partial(_parse_query, queries.infix_items),
+    "plainto_tsquery": partial(_parse_query, _one_operand, is_phrase=False),
+    "phraseto_tsquery": partial(_parse_query, _one_operand),
+    "websearch_to_tsquery": partial(_parse_query, _web_items),
+}
+
+
 FUNCTIONS = (
     *_configurable("to_tsvector", "text", "tsvector", _to_vector),
-    *(each for name, parser in PARSERS.items() for each in _configurable(name, "text", "tsquery", parser)),
+    *(each for name, parser in _QUERY_PARSERS.items() for each in _configurable(name, "text", "tsquery", parser)),
     *_configurable("ts_headline", "text tsquery text?", "text", headline),
     in_postgres("get_current_ts_config", "", "regconfig", _default_configuration, context="session"),
     in_postgres("@@", "tsvector tsquery", "bool", _matches),

@@ -1,4 +1,4 @@
-"""The grammar of operators, interval literals and functions with keywords among their arguments.
+"""The grammar of operators, type names, interval literals and functions with keywords among their arguments.
 
 Such syntax is parsed to a call of the function that evaluates it, which keeps the conversion to the AST uniform.
 """
@@ -7,10 +7,11 @@ from collections.abc import Callable
 from typing import Any, ClassVar
 
 from sqlglot import exp, parser
-from sqlglot.tokenizer_core import TokenType
+from sqlglot.parser import Parser
+from sqlglot.tokenizer_core import Token, TokenType
 
+from argosy.sql.base.datatypes.registry import REFUSED_TYPE_NAMES, TYPE_NAMES
 from argosy.sql.base.interval import UNITS
-from argosy.sql.parser.dialect.type_names import read_type
 
 OPERATOR_TOKENS = {"@>": TokenType.AT_GT, "<@": TokenType.LT_AT, "#-": TokenType.HASH_DASH}
 # Operators that bind more tightly than `*`. The JSON operators do so, so that `doc ->> 'n' + 1` needs no parentheses.
@@ -28,6 +29,11 @@ _STARTS_COUNT = {
     *(TokenType.NUMBER, TokenType.PLACEHOLDER, TokenType.COLON, TokenType.L_PAREN, TokenType.DASH, TokenType.PLUS),
     *(TokenType.VAR, TokenType.IDENTIFIER, TokenType.CASE, *parser.Parser.TYPE_TOKENS),
 }
+
+_ALL_TYPE_NAMES = frozenset((*TYPE_NAMES, *REFUSED_TYPE_NAMES))
+_TYPE_PREFIXES = frozenset(
+    " ".join(name.split()[: count + 1]) for name in _ALL_TYPE_NAMES for count in range(name.count(" ") + 1)
+)
 
 
 def _call(sql_parser: parser.Parser, name: str, *arguments: exp.Expr | None) -> exp.Anonymous:
@@ -106,7 +112,7 @@ class ExpressionGrammar(parser.Parser):
         return super()._parse_limit(this, top and self._curr.token_type != TokenType.FETCH, skip_limit_token)
 
     def _parse_types(self, check_func: bool = False, *_: object, **__: object) -> exp.Expr | None:
-        return read_type(self, in_expression=check_func)
+        return _read_type(self, in_expression=check_func)
 
     def _parse_interval(self, *_: object, **__: object) -> Any:
         """Parse an interval. Unless a string, or a count and a unit, follow it, `interval` is a column name."""
@@ -133,3 +139,52 @@ class ExpressionGrammar(parser.Parser):
         if unit != "second" and self._match_pair(TokenType.L_PAREN, TokenType.NUMBER):
             self._match_r_paren()
         return unit
+
+
+def _read_type(parser: Parser, in_expression: bool) -> exp.DataType | None:
+    """Read a type if one is next, and return a node whose `meta` has its upper-case `name` and its `sizes`.
+
+    sqlglot knows only some type names, and merges names that have different meanings.
+    In an expression, a word such as `date` is a type only if a literal follows it. Otherwise it is a name.
+    """
+    start, first = parser._index, parser._curr
+    is_keyword = first.token_type in parser.TYPE_TOKENS
+    is_word = first.token_type is TokenType.VAR and first.text.upper() not in parser.CONSTRAINT_PARSERS
+    if not is_keyword and (
+        in_expression
+        or not (is_word or first.token_type is TokenType.IDENTIFIER or first.text.upper() in _TYPE_PREFIXES)
+    ):
+        return None
+    name, sizes, end = _longest_type_name(parser._tokens, start)
+    while [each.token_type for each in parser._tokens[end : end + 2]] == [TokenType.L_BRACKET, TokenType.R_BRACKET]:
+        name, end = name + "[]", end + 2
+    following = parser._tokens[end].token_type if end < len(parser._tokens) else None
+    if in_expression and following not in (TokenType.STRING, TokenType.NUMBER):
+        return None
+    parser._advance(end - start)
+    data_type = exp.DataType(this=exp.DType.__members__.get(first.token_type.name, exp.DType.USERDEFINED))
+    data_type.meta.update(name=name, sizes=sizes)
+    return data_type
+
+
+def _longest_type_name(tokens: list[Token], start: int) -> tuple[str, list[str], int]:
+    """Return the longest type name at `start`, its sizes and its end. Sizes can be inside, as in INT(11) UNSIGNED."""
+    name, index, sizes = tokens[start].text.upper(), start + 1, list[str]()
+    if index + 1 < len(tokens) and tokens[index].token_type is TokenType.DOT:
+        name, index = tokens[index + 1].text.upper(), index + 2
+    best = name, sizes, index
+    while index < len(tokens):
+        token = tokens[index]
+        if token.token_type is TokenType.L_PAREN and not sizes and best[2] == index:
+            inside = [each.text for each in tokens[index + 1 : index + 5]]
+            count = inside.index(")") if ")" in inside else 0
+            if count not in (1, 3) or inside[1:count:2] not in ([], [","]):
+                break
+            sizes, index = inside[:count:2], index + count + 2
+            best = name, sizes, index
+            continue
+        name, index = f"{name} {token.text.upper()}", index + 1
+        if token.token_type in (TokenType.STRING, TokenType.IDENTIFIER) or name not in _TYPE_PREFIXES:
+            break
+        best = (name, sizes, index) if name in _ALL_TYPE_NAMES else best
+    return best

@@ -8,7 +8,6 @@ translator.py    the state of one statement's translation
 expression/      expressions
 queries.py       SELECT, VALUES, set operations and WITH
 from_clause.py   tables, subqueries, functions and joins in FROM
-grouping.py      GROUP BY
 output_names.py  the names of result columns
 dml.py           INSERT, UPDATE and DELETE
 schema/          schema changes

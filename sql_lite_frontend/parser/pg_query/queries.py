@@ -1,8 +1,9 @@
 """The translation of SELECT, VALUES, set operations and WITH."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import combinations, islice, product
 from typing import NamedTuple
 
 from argosy.sql.base.errors import SqlError
@@ -11,8 +12,7 @@ from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
 from argosy.sql.parser.pg_query.expression.function_calls import sort_keys, window
 from argosy.sql.parser.pg_query.from_clause import from_clause
-from argosy.sql.parser.pg_query.grouping import group_by
-from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, strings, unsupported
+from argosy.sql.parser.pg_query.nodes import POSTGRES, Node, strings, unsupported, unwrap
 from argosy.sql.parser.pg_query.output_names import output_name
 from argosy.sql.parser.query.budget import QueryBudget
 from argosy.sql.parser.query.lowering import with_locks
@@ -32,6 +32,10 @@ _SELECT_FIELDS = (
 QUERY_FIELDS = (*_SELECT_FIELDS, "valuesLists", "larg", "rarg", "all")
 
 Trailing = tuple[tuple[ast.OrderByItem, ...], ast.Expression | None, ast.Expression | None]
+
+GROUPING_SETS_MAX = 64  # Each set reads the input again.
+
+GroupingSets = list[tuple[int, ...]]
 
 
 class MainStatement(NamedTuple):
@@ -143,7 +147,7 @@ class QueryTranslator(QueryBudget):
         source, joins = from_clause(translator, fields.get("fromClause", ()))
         outputs = self.select_list(fields.get("targetList", ()))
         where, having = translator.optional(fields.get("whereClause")), translator.optional(fields.get("havingClause"))
-        group, sets = group_by(translator, fields["groupClause"]) if "groupClause" in fields else ((), ())
+        group, sets = _group_by(translator, fields["groupClause"]) if "groupClause" in fields else ((), ())
         if len(sets) > 1 and "groupDistinct" in fields:
             raise unsupported("GROUP BY DISTINCT with several grouping sets")
         _check_keys(group, "GROUP BY")
@@ -194,3 +198,43 @@ def _check_keys(keys: Sequence[ast.Expression], clause: str) -> None:
     for each in keys:
         if type(each) is ast.Constant and each.type is not Type.INTEGER:
             raise SqlError("42601", f"non-integer constant in {clause}", each.location)
+
+
+def _group_by(
+    translator: "Translator", nodes: list[Node]
+) -> tuple[tuple[ast.Expression, ...], tuple[tuple[int, ...], ...]]:
+    """Return the keys and, unless they form one plain list, the positions of the keys in each set. Raises 54001.
+
+    GROUPING SETS, ROLLUP and CUBE are expanded to a list of sets.
+    """
+    keys: list[ast.Expression] = []
+
+    def expand(node: Node) -> GroupingSets:
+        kind, fields = unwrap(node)
+        if kind == "RowExpr" and fields["row_format"] == "COERCE_IMPLICIT_CAST":
+            return _combined_sets(map(expand, fields["args"]))
+        if kind != "GroupingSet":
+            keys.append(translator.expression(node))
+            return [(len(keys) - 1,)]
+        items = [each for part in fields.get("content", ()) for each in expand(part)]
+        if fields["kind"] == "GROUPING_SET_SETS":
+            return _limited_sets(items)
+        sizes = range(len(items), -1, -1)
+        if fields["kind"] == "GROUPING_SET_CUBE":
+            return _limited_sets(sum(each, ()) for size in sizes for each in combinations(items, size))
+        return _limited_sets(sum(items[:size], ()) for size in sizes)
+
+    sets = _combined_sets(map(expand, nodes))
+    return tuple(keys), () if len(sets) == 1 and keys else tuple(sets)
+
+
+def _combined_sets(parts: Iterable[GroupingSets]) -> GroupingSets:
+    """Return each union of one set from every part."""
+    return _limited_sets(tuple(key for each in choice for key in each) for choice in product(*parts))
+
+
+def _limited_sets(sets: Iterable[tuple[int, ...]]) -> GroupingSets:
+    result = list(islice(sets, GROUPING_SETS_MAX + 1))
+    if len(result) > GROUPING_SETS_MAX:
+        raise SqlError("54001", f"GROUP BY has more than {GROUPING_SETS_MAX} grouping sets")
+    return result

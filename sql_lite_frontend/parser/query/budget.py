@@ -19,7 +19,8 @@ from argosy.sql.base.limits import (
 )
 from argosy.sql.base.types import Type
 from argosy.sql.parser import ast
-lazy from argosy.sql.parser.query.recursion import recursive_query
+
+RECURSION_HINT = "write it as first_rows UNION [ALL] SELECT … FROM {name} …"
 
 
 def expression_too_deep(location: int) -> SqlError:
@@ -151,7 +152,7 @@ class QueryBudget:
         depth, self._max_depth = self._max_depth - self._depth, max(max_depth, self._max_depth)
         count, self._count = self._count - before, before  # A WITH query counts only where it is used.
         if own_name.uses:
-            query = recursive_query(name, columns, query, own_name.uses, location)
+            query = _recursive_query(name, columns, query, own_name.uses, location)
         self._ctes[name] = Cte(query, columns, count, depth, cost, self._level, ast.WithQuery(materialized))
 
     def _resolve_cte(self, table: ast.TableName) -> ast.FromItem:
@@ -169,3 +170,43 @@ class QueryBudget:
         return ast.DerivedTable(
             cte.query, table.alias, cte.columns, True, location, levels_up, definition=cte.definition
         )
+
+
+def _recursive_query(name: str, columns: tuple[str, ...], body: ast.Query, uses: int, location: int) -> ast.Query:
+    """Return the query for a `body` that refers to its own name `uses` times. Raises 42P19 or 0A000.
+
+    The body must have queries that give the first rows, and then queries that read the latest ones.
+    """
+    hint = RECURSION_HINT.format(name=name)
+    if not isinstance(body, ast.SetOperation) or body.operator != "union":
+        raise SqlError("42P19", f"recursive query {name} must be a UNION or a UNION ALL", location, hint)
+    counts = [_direct_uses(each, name) for each in body.operands]
+    if sum(counts) != uses:
+        message = f"recursive query {name} can refer to itself only in FROM, not in a subquery of an expression"
+        raise SqlError("42P19", message, location, hint)
+    if max(counts) > 1:
+        raise SqlError("42P19", f"each SELECT of recursive query {name} can refer to it only once", location)
+    first = counts.index(1)
+    if not first or 0 in counts[first:]:
+        raise SqlError("42P19", f"recursive query {name} must begin with its non-recursive parts", location, hint)
+    if body.order_by:
+        hint = "order the outer query instead, for example by a path that the recursion builds"
+        raise SqlError("0A000", "ORDER BY in a recursive query is not supported", location, hint)
+    anchors = body.operands[:first]
+    anchor = anchors[0] if first == 1 else replace(body, operands=anchors, limit=None, offset=None)
+    steps = body.operands[first:]
+    return ast.RecursiveQuery(
+        name, columns, anchor, steps, body.all, (), body.limit, body.offset, location, body.dialect
+    )
+
+
+def _direct_uses(node: ast.Query | ast.FromItem | None, name: str) -> int:
+    """Count the references to the work table in FROM, including those in its subqueries."""
+    match node:
+        case ast.WorkTable():
+            return int(node.name == name)
+        case ast.Select() | ast.JoinedTable():
+            return sum(_direct_uses(each, name) for each in (node.source, *(join.table for join in node.joins)))
+        case ast.DerivedTable():
+            return _direct_uses(node.query, name)
+    return 0

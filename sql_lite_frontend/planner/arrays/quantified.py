@@ -65,7 +65,7 @@ def _membership(value: Expression, array: Expression, site: Site) -> Expression:
 
 
 def _in_array(args: Arguments, site: Site) -> Expression:
-    """Bind a list of which one item is left, whose parameter holds an array (sql_lite_frontend/postgres/lists.py)."""
+    """Bind a packed list, whose only item has an array as its parameter (sql_lite_frontend/postgres/statements.py)."""
     column, item = args
     match bind_postgres_call("in", (column, item, item), replace(site, name="in")):
         case Operation("or", (Operation("=", (value, converted)), _)) if not converted.type.element:

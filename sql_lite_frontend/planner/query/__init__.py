@@ -1,7 +1,6 @@
 """The parts of a query, which sql_lite_frontend/planner/select.py puts together.
 
 from_clause.py      tables, subqueries and joins
-joins.py            the columns of outer joins, USING and NATURAL
 generators.py       recursive queries and generate_series
 with_queries.py     WITH queries, which are inlined or evaluated once
 windows.py          window functions

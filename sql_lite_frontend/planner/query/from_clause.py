@@ -1,25 +1,127 @@
-"""Planning of FROM: tables, subqueries and the joins between them."""
+"""Planning of FROM: tables, subqueries, and the joins between them with their padded and merged columns."""
 
 from collections.abc import Sequence
 from dataclasses import replace
 
+from argosy.node.base.records import Record
+from argosy.sql.base.datatypes.builtin.text import Char
 from argosy.sql.base.errors import UNKNOWN_TABLE_HINT, SqlError
 from argosy.sql.base.limits import JOINS_MAX
 from argosy.sql.base.types import Type
-from argosy.sql.expression.nodes import Constant, Expression, Field, RowMarker, conjoin, referenced_fields
+from argosy.sql.expression.nodes import (
+    Constant,
+    Expression,
+    Field,
+    ImplicitField,
+    RowMarker,
+    conjoin,
+    referenced_fields,
+)
 from argosy.sql.parser import ast
 from argosy.sql.planner import plan
-from argosy.sql.planner.binder import Scope
+from argosy.sql.planner.binder import Scope, spelling_of
+from argosy.sql.planner.binding.argosy_operations import bind_call
 from argosy.sql.planner.binding.coercion import bind_comparison
 from argosy.sql.planner.binding.rules import rules_of
+from argosy.sql.planner.binding.site import Site
 from argosy.sql.planner.context import OuterScope, PlanContext, QueryPlan, QueryScope, Tables
 from argosy.sql.planner.query.outputs import apply_column_aliases
 from argosy.sql.planner.subquery import ClauseBinder
-lazy from argosy.sql.planner.query.joins import Relation, common_columns, make_nullable, merge_columns
 lazy from argosy.sql.planner.query.with_queries import plan_with_query
 lazy from argosy.sql.planner.sets.lateral import LateralScope, is_lateral
 lazy from argosy.sql.planner.sets.user_keys import plan_key_function
 lazy from argosy.sql.planner.system.tables import system_scan
+
+FieldPair = tuple[Field, Field]
+
+
+class Relation(Record):
+    """A planned part of FROM. `fields` has its columns in the order of `*`, and those in `hidden` need a qualifier."""
+
+    root: plan.Node
+    tables: tuple[str, ...]
+    fields: tuple[Field, ...]
+    hidden: frozenset[Field] = frozenset()
+    listed: tuple[Field, ...] = ()  # the columns of `*`, if their order is not that of `fields`
+
+    @property
+    def visible(self) -> list[Field]:
+        """The columns that `*` lists."""
+        named = (each for each in self.fields if not isinstance(each, ImplicitField))
+        return list(self.listed) or [each for each in named if each not in self.hidden]
+
+
+def _make_nullable(relation: Relation) -> Relation:
+    """Return the relation with nullable fields, for the side of an outer join that is padded with NULLs."""
+    fields = relation.root.fields
+    if all(each.nullable for each in fields):
+        return relation
+    nullable = {each: replace(each, nullable=True) for each in fields}
+    return Relation(
+        plan.Project(relation.root, tuple(nullable), tuple(nullable.values())),
+        relation.tables,
+        tuple(nullable[each] for each in relation.fields),
+        frozenset(nullable[each] for each in relation.hidden),
+        tuple(nullable[each] for each in relation.listed),
+    )
+
+
+def _common_columns(join: ast.Join, left: Relation, right: Relation) -> list[FieldPair]:
+    """Return the left and right field of each column of USING or NATURAL. Raises 42703."""
+    columns: Sequence[ast.Column] = join.using
+    if join.natural:
+        names = {each.name for each in right.visible}
+        shared = dict.fromkeys(each.name for each in left.visible if each.name in names)
+        columns = [ast.Column("", name, join.table.location, join.dialect) for name in shared]
+    pairs = []
+    for column in columns:
+        lefts, rights = (_named(side.visible, column) for side in (left, right))
+        if len(lefts) != 1 or len(rights) != 1:
+            clause = "NATURAL JOIN" if join.natural else "USING"
+            message = f"{clause} column {column.name} must appear exactly once on each side of the join"
+            raise SqlError("42703", message, column.location)
+        pairs.append((lefts[0], rights[0]))
+    return list(dict.fromkeys(pairs))
+
+
+def _named(fields: Sequence[Field], column: ast.Column) -> list[Field]:
+    name = spelling_of(column, (each.name for each in fields))
+    return [each for each in fields if each.name == name]
+
+
+def _merge_columns(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
+    """Let each common column appear once. PostgreSQL lists the common columns first."""
+    merged = _merge_in_place(joined, pairs, join)
+    if not pairs or not rules_of(join.dialect).lists_common_columns_first:
+        return merged
+    others = [each for each in joined.visible if not any(each in pair for pair in pairs)]
+    common = {each.name: each for each in merged.fields if each not in merged.hidden and each not in others}
+    return replace(merged, listed=(*(common[left.name] for left, _ in pairs), *others))
+
+
+def _merge_in_place(joined: Relation, pairs: Sequence[FieldPair], join: ast.Join) -> Relation:
+    """Let each common column appear once, in the place of its left field.
+
+    In a RIGHT or FULL JOIN the left field may be padding, so a new field takes the value of the side that has one.
+    """
+    hidden = joined.hidden | {right for _, right in pairs}
+    if join.kind not in ("right", "full") or not pairs:
+        return replace(joined, hidden=hidden)
+    site = Site("USING", join.table.location)
+    values = []
+    for pair in pairs:
+        is_char = all(isinstance(each.declared, Char) for each in pair)  # Each side keeps the padding of its length.
+        values.append(
+            bind_call("coalesce", rules_of(join.dialect).unify(pair, site) if is_char else pair, site.location)
+        )
+    merged = {
+        left: Field(left.name, value.type, value.nullable, declared=value.declared)
+        for (left, _), value in zip(pairs, values, strict=True)
+    }
+    source = joined.root.fields
+    root = plan.Project(joined.root, (*source, *values), (*source, *merged.values()))
+    fields = (field for each in joined.fields for field in ((merged[each], each) if each in merged else (each,)))
+    return Relation(root, joined.tables, tuple(fields), hidden | set(merged))
 
 
 def table_scan(name: ast.TableName, tables: Tables, nullable: bool = False) -> plan.Scan:
@@ -60,7 +162,7 @@ class FromPlanner:
                 raise SqlError(
                     "42701", message, join.table.location, "give one of them an alias, as in t AS u"
                 ).for_postgres(state="42712")
-            left = self._with_markers(make_nullable(left)) if join.kind in ("right", "full") else left
+            left = self._with_markers(_make_nullable(left)) if join.kind in ("right", "full") else left
             left = self._join(
                 left, self._with_markers(right) if join.kind in ("left", "full") else right, join, lateral
             )
@@ -96,7 +198,7 @@ class FromPlanner:
             left.tables * (join.kind in ("right", "full")), right.tables * (join.kind in ("left", "full"))
         )
         scope.output_aliases = self._scope.output_aliases
-        binder, pairs = ClauseBinder(self._context, scope), common_columns(join, left, right)
+        binder, pairs = ClauseBinder(self._context, scope), _common_columns(join, left, right)
         if join.condition is None:
             key = rules_of(join.dialect).equality_key
             condition = conjoin(*(bind_comparison("=", key(one), key(other), location) for one, other in pairs))
@@ -106,14 +208,14 @@ class FromPlanner:
             root: plan.Node = lateral.join(left.root, right.root, join, condition, binder.pending_applies)
         else:
             root = join_node(left.root, right.root, join, condition, binder)
-        return merge_columns(replace(joined, root=root), pairs, join)
+        return _merge_columns(replace(joined, root=root), pairs, join)
 
     def _from_item(self, item: ast.FromItem, before: OuterScope | None, nullable: bool = False) -> Relation:
         """Plan an item of FROM, applying its aliases. `before` holds the columns that it sees if it is lateral."""
         if isinstance(item, ast.JoinedTable):
             inner = self._joined(self._from_item(item.source, before), item.joins, before)
             if not item.alias:
-                return make_nullable(inner) if nullable else inner
+                return _make_nullable(inner) if nullable else inner
             for name in inner.tables:
                 self.primary_keys.pop(name, None)
                 self._never_all_null.discard(name)

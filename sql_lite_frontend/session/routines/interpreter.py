@@ -1,6 +1,7 @@
 """The steps of PL/pgSQL. A step returns None to go on, or the `Jump` or `Return` that leaves the steps around it."""
 
-from collections.abc import Callable, Iterable
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import ExitStack
 from itertools import chain
 
@@ -8,9 +9,12 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.datatypes.builtin.records import RECORD, RowValue
 from argosy.sql.base.datatypes.pg_types import named_type, pg_type_of
 from argosy.sql.base.datatypes.user_types import composite_of, domain_of, record_type
-from argosy.sql.base.errors import SqlError
+from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Row, Value
+from argosy.sql.base.system.conditions import CONDITIONS
+from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.wording import reworded
 from argosy.sql.executor.recovery import Recovery
 from argosy.sql.executor.spill.spool import Spool
 from argosy.sql.expression.nodes import Constant, Operation
@@ -19,10 +23,21 @@ from argosy.sql.parser.utility.block_ast import Body, Target
 from argosy.sql.planner.binding.coercion import to_result
 from argosy.sql.session.routines.evaluation import TEXT, UNASSIGNED, Evaluator, info_of
 from argosy.sql.session.routines.nesting import LoopQuery, Output
-from argosy.sql.session.routines.raising import diagnostic, is_caught, raised
 
 BOOL, INT4, INT8 = (named_type(each).info for each in ("bool", "int4", "int8"))
 Leaving = pl.Jump | pl.Return | None
+
+MESSAGE_CHARS_MAX = 16_384
+# No handler may hide an unsupported feature, a conflict, a limit or a cancellation.
+_UNCAUGHT_STATES = ("0A", "08", "40", "53", "54", "57", "XX")
+_NOT_AMONG_OTHERS = ("57014", "P0004")
+_DIAGNOSTIC_FIELDS = {
+    "pg_exception_detail": "detail",
+    "pg_exception_context": "context",
+    "column_name": "column",
+    "constraint_name": "constraint",
+    "pg_datatype_name": "datatype",
+}
 
 
 def _rows(output: Output) -> Iterable[Row]:
@@ -82,7 +97,7 @@ class Interpreter(Evaluator):
 
     def _guarded(self, block: pl.Block) -> Coro[Leaving]:
         def handlers_of(error: SqlError) -> list[Body]:
-            return [body for states, body in block.handlers if is_caught(error, states)]
+            return [body for states, body in block.handlers if _is_caught(error, states)]
 
         with Recovery(self.state, lambda error: bool(handlers_of(error))) as recovery:
             return (yield from self._body(block.body))
@@ -92,7 +107,7 @@ class Interpreter(Evaluator):
         self._handled = recovery.error
         yield from self.reload()
         for slot, item in enumerate(("returned_sqlstate", "message_text"), block.error_slot):
-            self.values[slot], self.types[slot] = diagnostic(self._handled, item), TEXT
+            self.values[slot], self.types[slot] = _diagnostic(self._handled, item), TEXT
         try:
             return (yield from self._body(handler))
         finally:
@@ -203,7 +218,7 @@ class Interpreter(Evaluator):
             if item == "row_count" or self._handled is None:
                 yield from self.store(target, self._row_count, INT8)
             else:
-                yield from self.store(target, diagnostic(self._handled, item), TEXT)
+                yield from self.store(target, _diagnostic(self._handled, item), TEXT)
 
     def _text(self, sql: pl.Sql) -> Coro[str | None]:
         value, kind = yield from self.evaluate(sql)
@@ -226,8 +241,8 @@ class Interpreter(Evaluator):
                 raise SqlError("22004", "RAISE statement option cannot be null")
             options[name] = text
         if step.level == "exception":
-            raise raised(step.level, message, step.condition, options)
-        self.state.session.report(step.level, raised(step.level, message, step.condition, options))
+            raise _raised(step.level, message, step.condition, options)
+        self.state.session.report(step.level, _raised(step.level, message, step.condition, options))
 
     # -- Results -----------------------------------------------------------------------------------------------------
 
@@ -285,3 +300,34 @@ _STEPS: dict[type, Callable[..., Coro[Leaving]]] = {
     pl.ReturnQuery: Interpreter._return_query,
     pl.Run: Interpreter._run,
 }
+
+
+def _raised(level: str, message: str | None, condition: str, options: Mapping[str, str]) -> SqlError:
+    """Return the error or the notice of RAISE. Raises 42704 for an unknown ERRCODE."""
+    fields = {name: text[:MESSAGE_CHARS_MAX] for name, text in options.items()}
+    code, hint = fields.pop("errcode", condition), fields.pop("hint", "")
+    state = CONDITIONS.get(code, code) or {"exception": "P0001", "warning": "01000"}.get(level, "00000")
+    if not re.fullmatch("[0-9A-Z]{5}", state):
+        raise SqlError("42704", f'unrecognized exception condition "{code[:63]}"')
+    message = fields.pop("message", code or state if message is None else message[:MESSAGE_CHARS_MAX])
+    return SqlError("P0001", message, hint=hint).for_postgres(state=state, **fields)
+
+
+def _is_caught(error: SqlError, states: Sequence[str]) -> bool:
+    """Return whether a handler for SQLSTATEs with these starts catches an error. The empty one stands for OTHERS."""
+    state = error.postgres_wording[0]
+    matches = any(state.startswith(each) and (each or state not in _NOT_AMONG_OTHERS) for each in states)
+    return matches and not error.state.startswith(_UNCAUGHT_STATES)
+
+
+def _diagnostic(error: SqlError, item: str) -> str:
+    """Return an item of GET STACKED DIAGNOSTICS."""
+    table = error.fields.get("table", "")
+    known = {
+        "returned_sqlstate": error.postgres_wording[0],
+        "message_text": reworded(*error.postgres_wording),
+        "pg_exception_hint": error.hint,
+        "table_name": bare_name(table),
+        "schema_name": error.fields.get("schema", table and schema_of(table)),
+    }
+    return known[item] if item in known else shown(error.fields.get(_DIAGNOSTIC_FIELDS[item], ""))

@@ -2,6 +2,5 @@
 
 command.py     `.dump`: the snapshot, the progress bar and the output
 outline.py     the statements before and after the rows
-recomputed.py  the results that a load computes again
 statements.py  the statements of a dump, each within the limits of a statement and a transaction
 """

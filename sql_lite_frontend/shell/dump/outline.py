@@ -4,8 +4,10 @@ Foreign keys, and checks that some rows may violate, are added after the rows. T
 then does not matter, even if the references form a cycle.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import NamedTuple
 
 from argosy.node.base.coroutine import Coro
@@ -13,9 +15,16 @@ from argosy.sql.base.datatypes.builtin.enums import EnumType
 from argosy.sql.base.datatypes.builtin.integers import REGCLASS
 from argosy.sql.base.datatypes.user_types import Composite
 from argosy.sql.base.lexical import quote_unless_plain
-from argosy.sql.planner.stored.defaults import default_sequence
+from argosy.sql.base.limits import LOOKUP_KEYS
+from argosy.sql.executor.validity.comparison import RowComparison, unless_failing
+from argosy.sql.expression.compiler import compile_filter
+from argosy.sql.planner.check_constraints import is_false
+from argosy.sql.planner.plan import table_fields
+from argosy.sql.planner.stored.defaults import compile_generated_columns, default_sequence
+from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
+from argosy.sql.planner.stored.indexes import lacks_formulas
+from argosy.sql.planner.stored.kept_results import may_have_formulas
 from argosy.sql.shell.console.errors import ShellError
-from argosy.sql.shell.dump.recomputed import with_loaded_results
 from argosy.sql.shell.dump.statements import loadable_table, require_loadable
 from argosy.sql.statements.reflection import definitions
 from argosy.sql.statements.reflection.objects import Catalog
@@ -25,6 +34,8 @@ from argosy.sql.storage.catalog import Check, ForeignKey, Table, View
 from argosy.sql.storage.counters import Counters, sequence_counter
 from argosy.sql.storage.descriptors import Column
 from argosy.sql.storage.descriptors import Sequence as SequenceDescriptor
+from argosy.sql.storage.key_encoding import prefix_end
+from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.txn.client.transaction import KvTransaction
 
 
@@ -63,7 +74,7 @@ def outline_dump(
         tables,
         key=lambda table: any(default_sequence(each) in implicit.keys() - {each.sequence} for each in table.columns),
     ):
-        loaded, warnings = yield from with_loaded_results(table, transaction)
+        loaded, warnings = yield from _with_loaded_results(table, transaction)
         outline.warnings.extend(warnings)
         _add_table(outline, loaded, catalog, names)
     schema_ts = transaction.start_ts
@@ -125,3 +136,61 @@ def _inexpressible_feature(owner: Table | View) -> str:
         "an exclusion constraint": any(each.exclusion for each in owner.indexes),
     }
     return next((name for name, is_present in features.items() if is_present), "")
+
+
+def _with_loaded_results(table: Table, transaction: KvTransaction) -> Coro[tuple[Table, list[str]]]:
+    """Return the table with the checks that its loaded rows would violate as NOT VALID, and warnings of the changes.
+
+    A load computes some results again, which an earlier release may have rounded differently.
+    """
+    warnings = [
+        f"unique index {each.name} rounds after each operator, and a load rounds only once; run REINDEX INDEX "
+        f"{each.name} to find out whether two rows then have the same key"
+        for each in table.indexes
+        if each.declared_unique and lacks_formulas(table, each)
+    ]
+    if not (may_have_formulas(table) and RowComparison(table).texts):  # Most tables need no further scan.
+        return table, warnings
+    changed, violated = yield from _compare_rows(table, transaction)
+    warnings += [
+        f"a load will change the generated column {name} in {count:,} of the rows of table {table.name}, because an "
+        "earlier release rounded it differently; use a backup to keep those values"
+        for name, count in changed.items()
+    ]
+    warnings += [
+        f"a load will fail if two rows of table {table.name} then have the same key; run UPDATE {table.name} SET "
+        f"{column.name} = DEFAULT to find out"
+        for position, column in enumerate(table.columns)
+        if column.name in changed and any(position in each.columns for each in table.unique_indexes)
+    ]
+    warnings += [
+        f"constraint {name} of table {table.name} is dumped as NOT VALID, because some loaded rows would violate it"
+        for name in sorted(violated)
+    ]
+    checks = tuple(replace(each, validated=False) if each.name in violated else each for each in table.checks)
+    return replace(table, checks=checks), warnings
+
+
+def _compare_rows(table: Table, transaction: KvTransaction) -> Coro[tuple[Counter[str], set[str]]]:
+    """Return the number of changed rows for each generated column that has any, and the violated checks."""
+    fields = table_fields(table, table.name)
+    decode = compile_decoder(table.layout, fields, None)
+    generate = compile_generated_columns(table) or list
+    conditions = {
+        each.name: row_binder(fields).bind_condition(parse_stored_expression(each.text))
+        for each in table.checks
+        if each.validated
+    }
+    violations = {name: compile_filter(is_false(each), fields) for name, each in conditions.items()}
+    generated = [field for field, column in zip(fields, table.columns, strict=True) if column.generated]
+    changed, violated = Counter[str](), set[str]()
+    start: bytes | None = table.prefix
+    while start is not None:
+        page = yield from transaction.scan_page(start, prefix_end(table.prefix), LOOKUP_KEYS)
+        stored = decode(page.rows, ())
+        loaded = generate(stored)
+        for old, new in zip(stored, loaded, strict=True):
+            changed.update(each.name for each in generated if old[each.position] != new[each.position])
+        violated |= {name for name, find in violations.items() if unless_failing(partial(find, loaded, ())) != []}
+        start = page.resume_key
+    return changed, violated

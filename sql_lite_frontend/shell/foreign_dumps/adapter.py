@@ -7,7 +7,6 @@ from copy import replace
 from argosy.sql.base.errors import SqlError
 from argosy.sql.shell.console.splitter import Statement, content_start, is_command
 from argosy.sql.shell.foreign_dumps.enums_and_domains import DOMAIN_NOTICE, ScriptTypes
-from argosy.sql.shell.foreign_dumps.skipped import skip_notice
 lazy from argosy.sql.copying.options import codec_name
 
 SQLITE_DUMP_START = ["PRAGMA foreign_keys=OFF", "BEGIN TRANSACTION"]
@@ -20,6 +19,21 @@ _SET_ENCODING = re.compile(
 _TYPE_STATEMENT = re.compile(r"(?:CREATE|DROP)\s+(?:TYPE|DOMAIN)\b", re.IGNORECASE)
 _DEFINITION = re.compile(r"(?:CREATE|ALTER)\b", re.IGNORECASE)
 _LONG_FLOAT = re.compile(r"""'[^']*'|"[^"]*"|(?<=[(,-])([0-9]++\.[0-9]++(?:e[+-]?[0-9]+)?)(?=[,)])""")
+
+_STATISTICS = "VACUUM, ANALYZE with arguments, and SQLite's statistics are skipped. ANALYZE alone covers all tables."
+_COMMENTS = "Comments on the database, its schema, extensions and types are skipped."
+_SETUP = "The creation of the schema public and of the language plpgsql is skipped."
+
+# These statements concern things that Argosy does not have, and cannot affect any row or right.
+_NOTICES = {
+    r"VACUUM\b(?!\s+ANALYZE\b|.*\bINTO\b)": _STATISTICS,
+    r"(?:VACUUM\s+)?ANALYZE\b\s*\S": _STATISTICS,
+    r'(?:INSERT\s+INTO|DELETE\s+FROM|CREATE\s+TABLE)\s+"?sqlite_stat[1-4]\b': _STATISTICS,
+    r"COMMENT\s+ON\s+(?:DATABASE|SCHEMA|EXTENSION|TYPE|DOMAIN)\b": _COMMENTS,
+    r'CREATE\s+SCHEMA\s+(?:IF\s+NOT\s+EXISTS\s+)?"?public"?\s*\Z': _SETUP,
+    r'CREATE\s+(?:OR\s+REPLACE\s+)?(?:PROCEDURAL\s+LANGUAGE|EXTENSION(?:\s+IF\s+NOT\s+EXISTS)?)\s+"?plpgsql\b': _SETUP,
+}
+_SKIPPED = re.compile("|".join(f"({each})" for each in _NOTICES), re.IGNORECASE | re.DOTALL)
 
 
 class DumpAdapter:
@@ -71,7 +85,7 @@ class DumpAdapter:
             return database[1]  # The tables get Argosy's encoding and collation, as those of any other dump do.
         if self._is_postgres and not _SET_ENCODING.match(text, start):  # That dialect runs a dump as it is.
             return text
-        if notice := skip_notice(text, start):
+        if notice := _skip_notice(text, start):
             self._notify(notice)
             return None
         if self.is_sqlite_dump and text.startswith("INSERT INTO "):
@@ -89,3 +103,9 @@ class DumpAdapter:
 def _shortest_float(match: re.Match[str]) -> str:
     """Undo SQLite's expansion of the float 19.99 to 19.989999999999998436, which a NUMERIC column would keep."""
     return repr(float(match[1])) if match[1] and len(match[1]) > 17 else match[0]
+
+
+def _skip_notice(text: str, start: int) -> str:
+    """Return the reason to skip the statement whose first word is at `start`, or an empty string if it must run."""
+    match = _SKIPPED.match(text, start)
+    return list(_NOTICES.values())[match.lastindex - 1] if match and match.lastindex else ""

@@ -10,15 +10,20 @@ from collections.abc import Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
+from argosy.sql.base.lexical import quote_identifier
+from argosy.sql.base.limits import COLUMNS_MAX
+from argosy.sql.base.types import Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import progress_bar
-from argosy.sql.shell.transfer import destination
 from argosy.sql.shell.transfer.batch import RowBatch
 from argosy.sql.shell.transfer.columns.converter import ColumnConverter
+from argosy.sql.shell.transfer.columns.formats import ColumnFormat, FormatChooser
+from argosy.sql.shell.transfer.columns.names import LINE_COLUMN, column_names, is_line_column, unused_name
+from argosy.sql.shell.transfer.columns.profile import ColumnProfile
 from argosy.sql.shell.transfer.context import TransferContext
-from argosy.sql.shell.transfer.destination import FileColumn
 from argosy.sql.shell.transfer.loader import Destination, Loader
 from argosy.sql.shell.transfer.options import NO_LAST_LINE, SYNTAX, Options, parse_arguments
 from argosy.sql.shell.transfer.reading.csv_reader import CsvReader
@@ -39,6 +44,8 @@ HELP = f"""\
   An empty field is NULL, and "" is empty text. With NULL 'NA', the unquoted field NA is NULL too.
   Each batch of rows is its own transaction. The FILE - is standard input, which is CSV unless FORMAT is given.
   A bad row is skipped and reported with its line and reason. The exit status is then 1."""
+
+TYPE_NOTES_MAX = 5  # The maximum number of columns whose TEXT type is explained.
 
 
 def import_rows(context: TransferContext, argument: str) -> None:
@@ -66,9 +73,9 @@ def import_rows(context: TransferContext, argument: str) -> None:
 def _import_file(context: TransferContext, path: Path, table_name: str, options: Options) -> None:
     table = context.committed_tables().get(table_name)
     if table is not None:
-        destination.check_options(table, options)
+        _check_options(table, options)
     source, reader, scan = _scan_file(context, path, options, table)
-    columns = destination.file_columns(path, reader, scan, options, table)
+    columns = _file_columns(path, reader, scan, options, table)
     findings = [*_describe_formats(columns), *_settle_empty_rows(reader, scan, columns, options, table)]
     summary = ", ".join([*source.describe(), *findings, *reader.describe()])
     context.screen.write_error(escape_control_chars(f"{path.name}: {summary}.") + "\n")
@@ -76,12 +83,12 @@ def _import_file(context: TransferContext, path: Path, table_name: str, options:
         has_null_row = isinstance(reader, CsvReader) and 0 < scan.first_empty_line <= reader.keep_empty_until
         position = None if has_null_row else scan.keys.first({each.position: each.format.type for each in columns})
         inferred = next((each.name for each in columns if each.position == position), None)
-        table = destination.create_table(context, table_name, columns, options.primary_key, inferred)
+        table = _create_table(context, table_name, columns, options.primary_key, inferred)
     by_name = {each.name: each for each in table.writable_columns}
     converters = [
         ColumnConverter(each.position, by_name[each.name], each.format, reader.typed, options.null) for each in columns
     ]
-    offset = destination.key_offset(context, table, options) if destination.has_line_key(table, columns) else None
+    offset = _key_offset(context, table, options) if _has_line_key(table, columns) else None
     batches = (each.between(options.from_line, options.to_line) for each in reader.batches())
     with progress_bar(context.screen, f"{path.name} → {table_name}", path.stat().st_size) as progress:
         Loader(context, path, Destination(table, converters, offset), progress).run(batches, options.from_line)
@@ -115,7 +122,7 @@ def _scan_file(
     return source, reader, scan
 
 
-def _describe_formats(columns: Sequence[FileColumn]) -> list[str]:
+def _describe_formats(columns: Sequence[_FileColumn]) -> list[str]:
     names = defaultdict(list)
     for each in columns:
         names[each.format.summary].append(each.name)
@@ -123,7 +130,7 @@ def _describe_formats(columns: Sequence[FileColumn]) -> list[str]:
 
 
 def _settle_empty_rows(
-    reader: RowReader, scan: Scan, columns: Sequence[FileColumn], options: Options, table: Table | None
+    reader: RowReader, scan: Scan, columns: Sequence[_FileColumn], options: Options, table: Table | None
 ) -> list[str]:
     """Tell the reader whether a row of only empty fields is a row of NULLs, and describe the decision.
 
@@ -150,3 +157,118 @@ def _settle_empty_rows(
     reader.keep_empty_until = NO_LAST_LINE if keep else 0
     rows = f"{count:,} empty row{'s' * (count > 1)}"
     return [f"{rows} read as NULL (see EMPTY ROWS SKIP)" if keep else f"{rows} skipped (see EMPTY ROWS KEEP)"]
+
+
+class _FileColumn(Record):
+    """A column of the file that is imported: its position, its name in the table, and how it is read."""
+
+    position: int
+    name: str
+    format: ColumnFormat
+    profile: ColumnProfile
+
+
+def _file_columns(
+    path: Path, reader: RowReader, scan: Scan, options: Options, table: Table | None
+) -> list[_FileColumn]:
+    """Return the columns to import. Raises `ShellError` if they do not fit the table or are ambiguous.
+
+    A column with neither a name nor values is left out, because it comes from a delimiter at the end of each line.
+    """
+    names = scan.names()
+    used: dict[str, int] = {}
+    for position, (field, name, profile) in enumerate(zip(reader.fields, names, scan.profiles, strict=True)):
+        if not field.strip() and not profile.has_values and not reader.typed and (table is None or name is None):
+            continue
+        if not _is_valid_unicode(field):
+            raise ShellError(f"a column name in {path} is not valid Unicode")
+        if name is None:
+            assert table is not None, "every field has a name in a new table"
+            hint = f"the table's columns are: {', '.join(each.name for each in table.writable_columns)}"
+            if not reader.typed:
+                hint += "; add NO HEADER if the first line is a row, or COLUMNS (COLUMN, …) to name the fields in order"
+            raise ShellError(f"table {table.name} has no column {column_names(reader.fields)[position]}", hint)
+        if used.setdefault(name, position) != position:
+            raise ShellError(f"columns {used[name] + 1} and {position + 1} of the file both map to column {name}")
+    if len(used) > COLUMNS_MAX:
+        raise ShellError(f"{path} has {len(used)} columns, but a table can have at most {COLUMNS_MAX}")
+    if unknown := [each for each in (*(options.primary_key or ()), *options.types) if each not in used and not table]:
+        raise ShellError(f"{path} has no column {', '.join(unknown)}", f"the file's columns are: {', '.join(used)}")
+    # A file with one column has no delimiter that could tell anything about its commas.
+    delimiter = reader.delimiter if reader.typed or len(reader.fields) > 1 else options.delimiter or ","
+    chooser = FormatChooser(str(path), scan.profiles, options, delimiter)
+    return [
+        _FileColumn(position, name, chooser.choose(name, scan.profiles[position]), scan.profiles[position])
+        for name, position in used.items()
+    ]
+
+
+def _check_options(table: Table, options: Options) -> None:
+    """Raise `ShellError` if PRIMARY KEY or TYPES contradicts the existing table."""
+    if options.primary_key not in (None, [table.columns[position].name for position in table.primary_key]):
+        raise ShellError(
+            f"table {table.name} already exists with a different primary key ({table.column_names(table.primary_key)})"
+        )
+    types = {each.name: each.type for each in table.writable_columns}
+    for name, sql_type in options.types.items():
+        if types.get(name) is not sql_type:
+            raise ShellError(f"table {table.name} already exists, and has no {sql_type} column {name}", "omit TYPES")
+
+
+def _has_line_key(table: Table, columns: Sequence[_FileColumn]) -> bool:
+    """Return whether the line number must fill the key. Raises `ShellError` if the file lacks a required column."""
+    names = {each.name for each in columns}
+    absent = (each for each in table.writable_columns if each.name not in names)
+    missing = [each.name for each in absent if each.not_null and not each.has_default]
+    if required := [each for each in missing if not is_line_column(table, each)]:
+        raise ShellError(f"column {required[0]} is NOT NULL and has no default, but the file does not have it")
+    return bool(missing)
+
+
+def _key_offset(context: TransferContext, table: Table, options: Options) -> int:
+    """Return the number to add to line numbers, so that the keys follow those already in the table."""
+    if options.key_offset is not None:
+        return options.key_offset
+    key = quote_identifier(table.column_names(table.primary_key))
+    query = f"SELECT {key} FROM {quote_identifier(table.name)} ORDER BY {key} DESC LIMIT 1"
+    rows = [row for batch in context.batches(context.run(context.session.execute(query))) for row in batch]
+    return max(int(rows[0][0]) - max(options.from_line - 1, 0), 0) if rows else 0
+
+
+def _create_table(
+    context: TransferContext, name: str, columns: Sequence[_FileColumn], key: Sequence[str] | None, inferred: str | None
+) -> Table:
+    """Create a table and print its definition. The key is `key`, or else the column `inferred`, or else the line."""
+    types = {each.name: each.format.type for each in columns}
+    notes = []
+    if key is None:
+        key = [inferred or unused_name(LINE_COLUMN, types)]
+        types = types if inferred else {key[0]: Type.INTEGER} | types
+        choice = "No column is suitable as a primary key, so the line number is used."
+        choice = "The primary key was inferred." if inferred else choice
+        notes.append(f"{choice} To choose another, add PRIMARY KEY (COLUMN, …) after the table name.")
+    definitions = "".join(f"  {quote_identifier(each)} {sql_type},\n" for each, sql_type in types.items())
+    key_names = ", ".join(map(quote_identifier, key))
+    text = f"CREATE TABLE {quote_identifier(name)} (\n{definitions}  PRIMARY KEY ({key_names})\n)"
+    context.run(context.session.execute(text))
+    for line in (*f"{text};".split("\n"), *notes, *_type_notes(columns)):
+        context.screen.write_error(escape_control_chars(line) + "\n")
+    return context.committed_tables()[name]
+
+
+def _type_notes(columns: Sequence[_FileColumn]) -> list[str]:
+    """Explain why columns that mostly hold numbers or dates are TEXT."""
+    notes = [each.format.note for each in columns if each.format.note][:TYPE_NOTES_MAX]
+    if notes:
+        notes.append("To choose a type, drop the table and import again with TYPES (COLUMN TYPE, …).")
+    if marked := [each for each in columns if each.profile.is_text_only_for_markers()]:
+        marker, names = marked[0].profile.marker, ", ".join(each.name for each in marked)
+        notes.append(
+            f"These columns are TEXT only because they contain markers such as {marker}: {names}. If the markers mean "
+            f"NULL, drop the table and import again with NULL '{marker}'."
+        )
+    return notes
+
+
+def _is_valid_unicode(text: str) -> bool:
+    return not any("\ud800" <= each <= "\udfff" for each in text)

@@ -1,7 +1,6 @@
 """ALTER TABLE, ALTER VIEW and ALTER INDEX. Each action stores the changed descriptor before the next one starts.
 
 statement.py    the target of a statement, and the order of its actions
-passes.py       PostgreSQL's order of the actions
 actions.py      the choice of the function for each action
 columns.py      the actions on columns
 column_type.py  changing the type of a column

@@ -1,10 +1,8 @@
 """The rows of the system tables.
 
     registry      the entry of a row source
-    tables        the rows of a table as tuples, and their cache
-    owners        the descriptors whose rows can have a key
+    tables        the rows of a table as tuples, their cache, and the descriptors whose rows can have a key
     relations     pg_class, pg_attribute, pg_constraint and the other tables that describe the user's objects
-    grouped_keys  the primary keys on which a view depends
     routines      pg_trigger, and the stored functions in pg_proc
     builtin       pg_type, pg_proc and the other tables that describe the engine
     enums_and_extensions  pg_enum and pg_extension

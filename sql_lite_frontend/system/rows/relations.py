@@ -12,24 +12,21 @@ from argosy.sql.base.system.extensions import EXTENSIONS
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import is_temporary
 from argosy.sql.base.system.relations import PG_CATALOG, PUBLIC, PUBLIC_COMMENT, system_relations
+from argosy.sql.functions.aggregate import AGGREGATES
+from argosy.sql.parser import ast
+from argosy.sql.parser.utility.trees import find_nodes, rewrite
 from argosy.sql.planner.stored.defaults import default_relations, named_by_type, named_by_view
 from argosy.sql.planner.stored.host_data import Validity, validity_of
+from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.storage.descriptors import FIRST_EXPRESSION, Index
 from argosy.sql.storage.terms import is_unbuilt, supported_classes
 from argosy.sql.system.builtins import COLLATIONS, HEAP_OID, INDEX_METHODS, operator_class
 from argosy.sql.system.catalog import CatalogObjects
 from argosy.sql.system.context import SystemContext
 from argosy.sql.system.groups import ObjectGroup
-from argosy.sql.system.objects import (
-    NAMESPACES,
-    Attribute,
-    Constraint,
-    Relation,
-    identity_code,
-)
+from argosy.sql.system.objects import NAMESPACES, Attribute, Constraint, Relation, identity_code
 from argosy.sql.system.printing.definitions import index_attributes, used_columns
 from argosy.sql.system.rows import routines
-from argosy.sql.system.rows.grouped_keys import grouped_keys
 from argosy.sql.system.rows.registry import KeyedSource, Lifetime, Row
 from argosy.sql.system.type_names import find_type, type_schema
 
@@ -260,7 +257,7 @@ def _relation_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Itera
         names = dict.fromkeys((*view.source.dependencies, *named_by_view(view.source)))
         for source in filter(None, map(objects.find, names)):
             yield PG_REWRITE, oid, PG_CLASS, source.oid, 0, "n"
-        for key in dict.fromkeys(grouped_keys(view, objects)):
+        for key in dict.fromkeys(_grouped_keys(view, objects)):
             yield PG_REWRITE, oid, PG_CONSTRAINT, key.oid, 0, "n"
 
 
@@ -279,6 +276,55 @@ def _member_dependencies(objects: CatalogObjects, group: ObjectGroup) -> Iterato
             yield PG_CONSTRAINT, oid, PG_CLASS, each.index.oid, 0, "n"
         elif each.index is not None:
             yield PG_CLASS, each.index.oid, PG_CONSTRAINT, oid, 0, "i"
+
+
+def _grouped_keys(view: Relation, objects: CatalogObjects) -> Iterator[Constraint]:
+    """Yield the primary keys without which the view's query would be invalid.
+
+    A view needs a key if it groups by it and uses other columns of its table. pg_dump creates keys after the data, and
+    must know to postpone such a view. The keys are found in the view's syntax. A key that is reported needlessly only
+    postpones the view too.
+    """
+    if "group" not in view.source.text.lower():
+        return
+    for select in find_nodes(parse_view_query(view.source.text), ast.Select):
+        keys = [_group_key(select, each) for each in select.group_by]
+        used = _outside_aggregates((select.outputs, select.having, select.order_by)) if keys else []
+        for name in find_nodes((select.source, select.joins), ast.TableName) if used else ():
+            table = objects.find(name.name)
+            if table is not None and _column_numbers(used, table, name.alias) - (
+                grouped := _column_numbers(keys, table, name.alias)
+            ):
+                yield from (each for each in table.constraints if each.kind == "p" and grouped >= set(each.columns))
+
+
+def _group_key(select: ast.Select, key: ast.Expression) -> ast.Expression:
+    """Return the output that an item of GROUP BY gives by its position or alias, or else the item."""
+    for number, output in enumerate(select.outputs, 1):
+        if isinstance(key, ast.Constant) and key.value == number:
+            return output.expression
+        if isinstance(key, ast.Column) and not key.table and key.name == output.alias:
+            return output.expression
+    return key
+
+
+def _outside_aggregates(node: object) -> list[ast.Expression]:
+    found: list[ast.Expression] = []
+
+    def visit(each: object) -> object:
+        if isinstance(each, (ast.Column, ast.Star)):
+            found.append(each)
+        return each if isinstance(each, ast.Call) and each.name in (*AGGREGATES, "array_agg") else None
+
+    rewrite(node, visit)
+    return found
+
+
+def _column_numbers(nodes: list[ast.Expression], table: Relation, alias: str) -> set[int]:
+    """Return the numbers of the table's columns that are among the nodes."""
+    own = [each for each in nodes if isinstance(each, (ast.Column, ast.Star)) and each.table in ("", alias)]
+    names = {each.name if isinstance(each, ast.Column) else None for each in own}
+    return {each.number for each in table.attributes if None in names or each.column.name in names}
 
 
 ROW_SOURCES = (

@@ -144,7 +144,7 @@ SHORTCUTS = (
     memoized(
         "search-queries",
         "SELECT to_tsvector(c_comment) @@ to_tsquery('special & requests') FROM customer",
-        "sql.base.datatypes.text_search.queries:parse_query sql.functions.text_search.query_parsers:_parse",
+        "sql.base.datatypes.text_search.queries:parse_query sql.functions.text_search.functions:_parse_query",
     ),
     memoized(
         "time-zones",

@@ -214,7 +214,7 @@ SHORTCUTS = (
         "packed-lists",
         "All items of a list of parameters are bound alike.",
         "new-lists",
-        declining("sql.postgres.lists:pack_list"),
+        declining("sql.postgres.statements:pack_list"),
     ),
     Shortcut(
         "builtin-rows",
@@ -285,7 +285,7 @@ SHORTCUTS = (
         "uniform-values",
         "One expression converts all cells of one form.",
         "bulk-create",
-        declining("sql.planner.uniform_values:uniform_column"),
+        declining("sql.planner.insert_rows:uniform_column"),
     ),
     Shortcut(
         "descriptors",

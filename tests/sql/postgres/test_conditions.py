@@ -6,7 +6,7 @@ import pytest
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.optimizer.estimates.knowledge import Knowledge
-from argosy.sql.postgres import lists
+from argosy.sql.postgres import statements
 from argosy.sql.session import planning
 
 INT2, INT4, TEXT, NUMERIC = 21, 23, 25, 1700
@@ -113,7 +113,7 @@ def test_a_packed_list_means_the_same(table, monkeypatch):
         arguments = f"SELECT {column} IN ({listed(20, item)}) FROM t WHERE id < $1", (0, *oids * 10), values * 10
         is_packed, *packed = outcome(*arguments)
         with monkeypatch.context() as patch:
-            patch.setattr(lists, "SHORT_LIST_ITEMS", 100)
+            patch.setattr(statements, "SHORT_LIST_ITEMS", 100)
             assert outcome(*arguments) == (False, *packed), column
         assert is_packed == (column != "a")
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from argosy.sql.shell.transfer.reading import compression, csv_reader, json_stream, source
+from argosy.sql.shell.transfer.reading import csv_reader, json_stream, source
 from argosy.sql.shell.transfer.reading import lines as line_reader
 from argosy.sql.shell.transfer.reading.records import Dialect
 from tests.sql.shell.import_output import import_succeeded, rejected_lines
@@ -410,7 +410,7 @@ def test_limits_are_enforced_at_once(load, monkeypatch):
     assert "a table can have at most 1600" in load("f.csv", "a," * 10_000, "t")
     assert "nested too deeply" in load("f.json", "[" * 100_000, "t")
     assert "zip archive of 2 files" in load("f.zip", zipped(CLEAN, CLEAN), "t")
-    monkeypatch.setattr(compression, "EXPANDED_BYTES_MIN", 1_000)
+    monkeypatch.setattr(source, "EXPANDED_BYTES_MIN", 1_000)
     assert "expands to more than 200 times its size" in load("f.csv.bz2", bz2.compress(b"a\n" * 100_000), "t")
 
 

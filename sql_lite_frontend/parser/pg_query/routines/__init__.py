@@ -4,6 +4,5 @@ libpg_query's own parser for PL/pgSQL cannot tell rows from scalars without a ca
 The control structures are therefore read here, and only the SQL inside them goes to the library.
 
 reader.py    the tokens, the variables in scope, and the SQL between keywords
-steps.py     the steps without a body, such as assignments, RAISE and RETURN
-blocks.py    blocks, conditions and loops, and the entry points
+blocks.py    blocks, conditions, loops and the other steps, and the entry points
 """

@@ -1,7 +1,6 @@
 """The readers of `.import`, which turn a file into batches of raw values. They convert no value.
 
 source.py       opens a file: format, encoding and compression
-compression.py  decompresses, with a limit on the size
 lines.py        reads lines in bounded batches
 records.py      splits CSV lines into fields
 dialect.py      detects the delimiter, the quoting and the padding

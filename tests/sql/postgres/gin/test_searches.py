@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.sql.executor.key_sources import operator, sources, streams
+from argosy.sql.executor.key_sources import operator, streams
 from argosy.sql.storage.transaction import SqlTransaction
 
 LONG = "x" * 500
@@ -215,7 +215,7 @@ def test_a_rare_word_needs_few_keys_beside_common_words_and_prefixes(pg, reads):
 )
 def test_long_query_does_not_read_its_words_repeatedly(pg, monkeypatch, query):
     opened = Mock(wraps=streams.TermStream)
-    monkeypatch.setattr(sources, "TermStream", opened)
+    monkeypatch.setattr(operator, "TermStream", opened)
     pg("CREATE TABLE t (words tsvector); CREATE INDEX ON t USING gin (words); INSERT INTO t VALUES ('a b c d')")
     assert pg.value("SELECT count(*) FROM t WHERE words @@ (SELECT $1::tsquery)", query) == 1
     assert 0 < opened.call_count <= 100

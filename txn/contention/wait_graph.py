@@ -35,7 +35,8 @@ class WaitGraph:
         earlier = waits.pop(party, None)
         if earlier is None or earlier.wait_id != wait_id:
             earlier = _Wait(wait_id, -inf, -inf, {})
-        since = {each: earlier.blockers.get(each, now) for each in blockers}
+        # A party blocks itself only with a lock of an earlier transaction whose release was lost. That lock expires.
+        since = {each: earlier.blockers.get(each, now) for each in blockers if each != party}
         waits[party] = _Wait(wait_id, reported_at=now, confirmed_at=earlier.reported_at, blockers=since)
         cycle = self._find_cycle(party, now)
         if cycle:

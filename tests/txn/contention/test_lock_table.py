@@ -169,6 +169,11 @@ def test_cycle_fails_one_member_once_all_its_waits_were_seen_together():
     assert cycles == [*7 * [()], (b"b", b"c", b"a"), ()]
 
 
+def test_session_that_meets_a_lock_of_its_earlier_transaction_waits_until_that_expires():
+    graph = WaitGraph()
+    assert not any(graph.report(b"a", 1, (b"a", b"b"), now) for now in (0.0, 0.5, 1.0, 1.5))
+
+
 def test_wait_that_has_ended_closes_no_cycle():
     graph = WaitGraph()
     graph.report(b"a", 1, (b"b",), 0.0)

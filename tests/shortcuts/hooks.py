@@ -53,10 +53,10 @@ class Hook:
             self.findings.switched[self.name] += 1
         return bool(applies) and self.is_on
 
-    def compare(self, cached: object, fresh: object, key: object = "") -> None:
+    def compare(self, cached: object, fresh: object, key: object = "", ignored: str | None = None) -> None:
         """Record a failure if a hit differs from a fresh result. Nothing is raised, as the product might catch it."""
         self.findings.audited[self.name] += 1
-        if difference := find_difference(cached, fresh):
+        if difference := find_difference(cached, fresh, ignored):
             stack = "".join(traceback.format_stack(limit=STACK_FRAMES)[:-1])
             self.findings.add_failure(f"the audit of {self.name} failed\nfor {key!r:.500}: {difference}\n{stack}")
 

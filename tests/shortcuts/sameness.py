@@ -17,8 +17,8 @@ from argosy.sql.executor.spill.row_index import RowSet, ValueSet
 SHOWN_CHARS_MAX = 300
 
 
-def find_difference(cached: object, fresh: object) -> str:
-    """Return where two objects differ, or an empty string."""
+def find_difference(cached: object, fresh: object, ignored: str | None = None) -> str:
+    """Return where two objects differ, or an empty string. Parts with the name `ignored` do not count."""
     seen = {}  # It keeps the objects alive, so that their ids stay unique.
     pending = [("", cached, fresh)]
     while pending:
@@ -34,7 +34,8 @@ def find_difference(cached: object, fresh: object) -> str:
         left_parts, right_parts = _parts(left), _parts(right)
         if type(left) is not type(right) or not _same_surface(left, right, left_parts, right_parts):
             return f"value{path} is {left!r:.{SHOWN_CHARS_MAX}}, but should be {right!r:.{SHOWN_CHARS_MAX}}"
-        pending += [(f"{path}.{name}", part, right_parts[name]) for name, part in (left_parts or {}).items()]
+        names = [name for name in left_parts or () if name != ignored]
+        pending += [(f"{path}.{name}", left_parts[name], right_parts[name]) for name in names]
     return ""
 
 

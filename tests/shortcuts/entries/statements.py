@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from argosy.sql.base.errors import SqlError
 from argosy.sql.parser.pg_query.script import parse_script
-from argosy.sql.parser.templates import Templates
+from argosy.sql.parser.templates import MARK, Templates
 from argosy.sql.parser.utility.trees import without_locations
 from argosy.sql.session import planning, templates
 from argosy.sql.shell.catalog_cache import read_catalog
@@ -27,7 +27,7 @@ BUILTIN_PART = f"{SYSTEM_TABLES}:_KeyedTable.builtin_part"
 SHELL_CATALOG = "sql.shell.catalog_cache:CatalogCache"
 
 
-def _compare_under(hook, schema, transaction, cached, computation, key):
+def _compare_under(hook, schema, transaction, cached, computation, key, ignored=None):
     """Compare an entry with a coroutine's result. A statement that has outlasted its catalog version cannot."""
     if transaction.start_ts and schema.caching and (yield from schema._is_seen_by(transaction)):
         try:
@@ -36,7 +36,7 @@ def _compare_under(hook, schema, transaction, cached, computation, key):
             if error.state[:2] not in ("0A", "3F", "42"):  # Only these follow from the catalog.
                 raise
             fresh = error
-        hook.compare(cached, fresh, key)
+        hook.compare(cached, fresh, key, ignored)
 
 
 def _audit_descriptor(hook, original, schema, cache, transaction, name, *arguments):
@@ -79,7 +79,9 @@ def _compare_plan(hook, cached, parsed, types, schema, state):
         return _essence((yield from plan))
 
     if cached is not None and isinstance(cached.prepared.tables, _NotedTables):
-        yield from _compare_under(hook, schema, state.transaction, _essence(cached.prepared), plan_again(), parsed.text)
+        # A template has the locations of any one of its texts, and never reports them.
+        ignored, essence = "location" if MARK in parsed.text else None, _essence(cached.prepared)
+        yield from _compare_under(hook, schema, state.transaction, essence, plan_again(), parsed.text, ignored)
 
 
 def _audit_plan(hook, original, parsed, params, engine, state, *rest, **options):

@@ -34,7 +34,6 @@ SHARED_USES_MAX = 64  # A recent text that comes more often than this is worth a
 MARK: Final = "\0"  # It stands for a lifted literal in the text of a template, which therefore is that of no statement.
 
 _STATEMENT = re.compile(r"\s*+(?:SELECT|INSERT|UPDATE|DELETE)\b", re.IGNORECASE)
-_NEGATION = re.compile(r"-[\s(]*+\Z")
 Parse = Callable[[str], CachedStatement]
 
 
@@ -201,11 +200,13 @@ def _constants(
     parts: Sequence[str], literals: Sequence[str], values: Sequence[Value], dialect: Dialect
 ) -> Iterator[tuple[int, ast.Constant]]:
     """Yield the position of each literal, and the node that the parser has made if it has read the literal alike."""
-    location = 0
+    location, follows_minus = 0, False
     for position, (part, literal, value) in enumerate(zip(parts, literals, values, strict=False)):
         location += len(part)
         has_sign = literal[0] == "-"
-        if value != 0 or not (has_sign or _NEGATION.search(part)):  # A zero does not show whether it was negated.
+        # A zero does not show whether it was negated. Signs, brackets and comments can stand between it and its minus.
+        follows_minus = follows_minus or "-" in part or "-" in literal
+        if value != 0 or not follows_minus:
             info = literal_type(value, dialect)
             start = location + (has_sign and dialect is Dialect.ARGOSY)  # That parser points to the digits.
             yield position, ast.Constant(value, info.type, start, info.declared)

@@ -74,7 +74,7 @@ def test_a_session_neither_parses_nor_plans_a_known_shape(run, pg, monkeypatch, 
         assert run.wait(session.execute(query)).next_nowait() == [(f"n{number}",)]
 
 
-@pytest.mark.parametrize("zero", ["n -0", "n + -(0)", "n + - 0"])
+@pytest.mark.parametrize("zero", ["n -0", "n + -(0)", "n + - 0", "n + -+0", "n + - /* 7 */ 0", "n + - -- 7\n 0"])
 def test_a_negated_zero_does_not_lose_the_sign_of_later_values(run, zero):
     run("CREATE TABLE t (n INTEGER)")
     run("INSERT INTO t VALUES (0)")

@@ -24,6 +24,7 @@ from argosy.sql.system.type_names import OIDS
 
 BYTEA, DATE, TIMESTAMPTZ = (OIDS[each] for each in ("bytea", "date", "timestamptz"))
 _NOW = "timezone('UTC', now())"
+_TO_ZONE = {"localtime": "timezone('UTC', {})::timestamp", "utc": "timezone('UTC', ({})::timestamptz)"}
 _RANDOM_BYTES, _RANDOM_BYTES_MAX = "sha256((gen_random_uuid()::text || gen_random_uuid()::text)::bytea)", 32
 # The text for a function with a number of arguments.
 _CALLS = {
@@ -89,13 +90,14 @@ class PortablePrinter(ExpressionPrinter):
         """Return the timestamp in UTC for a time value and its modifiers."""
         value = self._node(arguments[0]) if arguments else None
         modifiers = [self._literal(each).strip().lower() for each in arguments[1:]]
+        zone = ""  # A time is not converted to a zone that it is known to have.
         if value is None or (value.literal or "").strip().lower() == "now":
-            text = _NOW
+            text, zone = _NOW, "utc"
         elif value.type_oid in NUMBERS:
             seconds = value.text if "unixepoch" in modifiers else f"({value.text} - {EPOCH_JULIAN_DAY}) * 86400"
             text = f"timezone('UTC', to_timestamp({seconds}))"
         elif value.type_oid == TIMESTAMPTZ:
-            text = f"timezone('UTC', {value.text})"
+            text, zone = f"timezone('UTC', {value.text})", "utc"
         else:
             text = self._coerce(value, MOMENTS[0]).text
         for each in modifiers:
@@ -103,8 +105,8 @@ class PortablePrinter(ExpressionPrinter):
                 text = f"date_trunc({quote_text(each.removeprefix('start of '))}, {text})"
             elif _AMOUNT.fullmatch(each):
                 text = f"({text} + {quote_text(each)}::interval)"
-            elif each == "localtime":
-                text = f"timezone('UTC', {text})::timestamp"
+            elif each in _TO_ZONE:
+                text, zone = text if each == zone else _TO_ZONE[each].format(text), each
             elif each not in NEUTRAL_MODIFIERS:
                 raise UnprintableError
         return text

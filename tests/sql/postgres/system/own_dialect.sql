@@ -6,6 +6,8 @@ CREATE TABLE notes (
     stamp TEXT DEFAULT CURRENT_TIMESTAMP,
     due DATE DEFAULT (date('now', 'start of month', '+7 days')),
     clock TEXT DEFAULT (time('now', 'localtime')),
+    universal TEXT DEFAULT (datetime('now', 'utc')),
+    midnight TEXT DEFAULT (datetime('now', 'localtime', 'localtime', 'start of day', 'utc')),
     iso TEXT DEFAULT (strftime('%Y-%m-%dT%H:%M:%SZ', 'now')),
     seconds INTEGER DEFAULT (strftime('%s', 'now')),
     epoch INTEGER DEFAULT (unixepoch()),

@@ -17,6 +17,7 @@ lazy from argosy.node.base.nesting import is_too_deep
 
 DEPTH_MAX = 100
 EXPONENT_MAX = 1_000  # A number is written without an exponent, so this bounds its length.
+EXPONENTS_MAX = 64 << 20  # This bounds the sum of the exponents in one value, which short text can make huge.
 INTEGER_DIGITS_MAX = 4_300  # This is also the default limit of `int`, which a program can change.
 NULL = "null"
 _STRING_OR_NUMBER = re.compile(r'"(?>[^"\\]++|\\.)*+"|(-?[0-9]++)(\.[0-9]++)?')
@@ -66,17 +67,28 @@ def load(text: str) -> Value:
     return value
 
 
-def dump(value: Value, canonical: bool = False, depth: int = 0) -> str:
-    """Write a loaded value, either as canonical JSONB or without spaces, as SQLite does."""
+def dump(value: Value, canonical: bool = False) -> str:
+    """Write a loaded value, either as canonical JSONB or without spaces, as SQLite does. Raises 22P02 or 54000."""
+    return _dump(value, canonical, 0, [0])
+
+
+def _dump(value: Value, canonical: bool, depth: int, exponents: list[int]) -> str:
+    """Write a part of a value. `exponents` holds the sum for the numbers that have been written so far."""
+    if isinstance(value, Decimal):
+        exponents[0] += abs(value.adjusted())
+        if exponents[0] > EXPONENTS_MAX:
+            raise SqlError("54000", f"the numbers of a JSON value expand to more than {EXPONENTS_MAX} digits")
+        return f"{value:f}"
     if not isinstance(value, (dict, list)):
-        return f"{value:f}" if isinstance(value, Decimal) else quote(value)
+        return quote(value)
     if depth >= DEPTH_MAX:
         raise too_deep()
     comma, colon = (", ", ": ") if canonical else (",", ":")
     if isinstance(value, list):
-        return "[" + comma.join([dump(each, canonical, depth + 1) for each in paced(value)]) + "]"
+        return "[" + comma.join([_dump(each, canonical, depth + 1, exponents) for each in paced(value)]) + "]"
     keys = sorted(value, key=lambda key: (len(key.encode()), key)) if canonical else value
-    return "{" + comma.join([quote(key) + colon + dump(value[key], canonical, depth + 1) for key in paced(keys)]) + "}"
+    members = [quote(key) + colon + _dump(value[key], canonical, depth + 1, exponents) for key in paced(keys)]
+    return "{" + comma.join(members) + "}"
 
 
 def is_valid(text: str) -> bool:

@@ -447,7 +447,7 @@ def _list_rows(
 
     with target.open_database(collect=False) as db, _tracing(db, trace):
         _print_lines(map(format_row, db.scan(start, end, prefix=prefix, **scan)))
-    if has_mappings and not as_json and not as_hex:
+    if has_mappings and sys.stderr.isatty() and not as_json and not as_hex:
         start_text = "mapping:" if by_name else "0xfe20"
         click.echo(
             f"the keys that start with {start_text} belong to mappings; `argosy mappings` decodes them", err=True

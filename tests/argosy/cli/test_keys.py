@@ -204,8 +204,9 @@ def test_scan_names_the_keys_of_mappings_on_a_terminal_and_keeps_them_exact_in_a
         db.put("mapping:users[8]", "plain")
     scan, exact = ("scan", "--keys-only", "--data", str(tmp_path)), "mapping:users[8]\n0xfe20757365727300310107\n"
     piped = run(*scan)
-    assert (piped.stdout, "`argosy mappings`" in piped.stderr) == (exact, True)
+    assert (piped.stdout, piped.stderr) == (exact, "")
     assert "scan --hex" in run("get", "mapping:users[7]", "--data", str(tmp_path), status=1).stderr
     monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True)
     assert run(*scan).stdout == f"0x{b'mapping:users[8]'.hex()}\nmapping:users[7]\n"
+    assert "`argosy mappings`" in run(*scan).stderr
     assert run(*scan, "--hex").output == exact

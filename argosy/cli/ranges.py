@@ -37,6 +37,7 @@ from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.runtime.monitoring.summaries import RangeFigures, fetch_figures
+from argosy.txn.client.reads.past import times_of
 from argosy.txn.placement.messages import KeepSplit
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.key_notation import KeyNotation, space_of
@@ -55,7 +56,7 @@ _SWITCH_TEXTS = {True: "on", False: "off", None: "unknown"}
 @click.option(
     "--garbage",
     is_flag=True,
-    help="Show live and dead bytes, and the timestamps of the oldest garbage, the oldest intent and the newest write.",
+    help="Show live and dead bytes, and the ages of the oldest garbage, the oldest intent and the newest write.",
 )
 @click.option(
     "--history",
@@ -229,8 +230,9 @@ def print_ranges(session: AdminSession, selection: Selection, with_garbage: bool
             reports = hot_spots_json(session, hot_spots)
             output.print_json([range_json(status, reports, notation) | figures._asdict() for status, figures in rows])
         else:
+            ages = _ages(session, all_figures)
             output.console().print(
-                output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each, notation) for each in rows])
+                output.make_table("", GARBAGE_COLUMNS, [_garbage_cells(*each, notation, ages) for each in rows])
             )
             if RangeFigures() in all_figures:
                 click.echo("A range has no figures while its leader does not answer, or until an upgrade is finalized.")
@@ -255,10 +257,30 @@ def _figures(session: AdminSession, ranges: list[RangeStatus]) -> list[RangeFigu
         return driver.run(fetch_figures(connection.client.router, ranges))
 
 
-def _garbage_cells(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> tuple[object, ...]:
+def _timestamps(figures: RangeFigures) -> tuple[int | None, ...]:
+    return figures.oldest_garbage, figures.oldest_intent, figures.newest_write
+
+
+def _ages(session: AdminSession, all_figures: list[RangeFigures]) -> dict[int, str]:
+    """Return the approximate age of each timestamp in the figures, as text."""
+    timestamps = {each for figures in all_figures for each in _timestamps(figures) if each}
+    with session.connect() as (connection, driver):
+        times = driver.run(times_of(connection.core, timestamps))
+        now = connection.core.context.wall_clock()
+    return {
+        each: "before the kept history"
+        if time is None
+        else f"{output.format_duration(max(0, int(1000 * (now - time.timestamp()))))} ago"
+        for each, time in times.items()
+    }
+
+
+def _garbage_cells(
+    status: RangeStatus, figures: RangeFigures, notation: KeyNotation, ages: dict[int, str]
+) -> tuple[object, ...]:
     sizes = ["-" if each is None else format_size(each) for each in (figures.live_bytes, figures.dead_bytes)]
-    timestamps = [each or "-" for each in (figures.oldest_garbage, figures.oldest_intent, figures.newest_write)]
-    return status.descriptor.group_id, notation.format(status.descriptor.start), *sizes, *timestamps
+    times = [ages[each] if each else "-" for each in _timestamps(figures)]
+    return status.descriptor.group_id, notation.format(status.descriptor.start), *sizes, *times
 
 
 def range_cells(status: RangeStatus, notation: KeyNotation | None = None) -> tuple[object, ...]:

@@ -1,12 +1,14 @@
 """Tests of how the commands and the event log report load and hot spots, and of the switch for balancing by load."""
 
 import json
+import re
 from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
+import argosy
 from argosy.cli import main
 from argosy.cli.node_log.event_log import EventLog
 from argosy.cli.node_log.event_observer import EventObserver
@@ -81,7 +83,15 @@ def test_nodes_and_ranges_show_their_load(harness):
 def test_ranges_show_their_garbage(harness):
     (first_range,) = json.loads(run("ranges", "--json"))
     assert [first_range[name] for name in RangeFigures._fields] == [3, 5, 700, None, 900]
-    assert "3 B 5 B 700 - 900" in " ".join(run("ranges", "--garbage").replace("│", " ").split())
+
+
+def test_the_table_of_garbage_shows_ages(tmp_path, monkeypatch):
+    with argosy.open(tmp_path, shared=True) as db:
+        figures = [RangeFigures(3, 5, 1, None, db.put("a", "1"))]
+        monkeypatch.setattr("argosy.cli.ranges._figures", lambda session, ranges: figures)
+        monkeypatch.setenv("COLUMNS", "200")
+        table = " ".join(run("ranges", "--garbage", "--data", str(tmp_path)).replace("│", " ").split())
+    assert re.search(r"3 B 5 B before the kept history - [\d.]+ s ago", table), table
 
 
 def test_rules_switches_balancing_and_other_options_keep_it(harness, monkeypatch):

@@ -3,6 +3,7 @@
 A time of day is looked up by the client's clock, as an age, and by the cluster's. The older result counts (rule O7).
 """
 
+from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
@@ -61,10 +62,22 @@ def _ask(database: KvDatabase, request: GetPastTimestamp, timeout: float) -> Cor
 
 def time_of(database: KvDatabase, timestamp: int) -> Coro[datetime | None]:
     """Return a time shortly before a timestamp was issued, or None if the cluster knows none."""
-    period = yield from _ask(database, GetPastTimestamp(0.0, below_ts=timestamp), database.timeout)
-    if period.read_ts >= timestamp:
-        return None
-    return datetime.fromtimestamp(database.context.wall_clock() - period.end_age, UTC)
+    return (yield from times_of(database, [timestamp]))[timestamp]
+
+
+def times_of(database: KvDatabase, timestamps: Iterable[int]) -> Coro[dict[int, datetime | None]]:
+    """Return `time_of` each timestamp. Those that follow the same idle period share a request."""
+    times: dict[int, datetime | None] = dict.fromkeys(sorted(timestamps, reverse=True))
+    period: PastTimestamp | None = None
+    time: datetime | None = None
+    for each in times:
+        if period is None or period.read_ts >= each:
+            period = yield from _ask(database, GetPastTimestamp(0.0, below_ts=each), database.timeout)
+            if period.read_ts >= each:
+                break
+            time = datetime.fromtimestamp(database.context.wall_clock() - period.end_age, UTC)
+        times[each] = time
+    return times
 
 
 def age_of(at: datetime | timedelta, wall_time: float) -> float:

@@ -54,7 +54,7 @@ class AsyncBackupMethods:
         - `throttle` makes the backup pause while other clients are busy.
         - `progress` is called with the name of the stage, the bytes done, and the total bytes or 0 if they are unknown.
         - `passphrase` encrypts the backup. If the last one was encrypted, it is required unless `no_encryption` is set.
-        - `retain` removes the chains that are needed only to restore a time longer ago. It is a `timedelta`, 0, or at
+        - `retain` removes the chains that are needed only to restore a time longer ago. It is a `timedelta`, or at
           least 3,600 seconds.
 
         Raises `BackupError` or `Unavailable`.

@@ -27,6 +27,7 @@ from argosy.node.protocol.state_machine import (
 from argosy.node.raft.membership import EMPTY_CONFIGURATION, all_members
 from argosy.node.raft.messages import Configuration
 from argosy.ranges.base.descriptor import RangeDescriptor, ReplicaDescriptor
+from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.placement.catalog.access import AccessCatalog
 from argosy.ranges.placement.catalog.heartbeats import new_descriptors, propose_update, record_range_stats, started_node
 from argosy.ranges.placement.catalog.leader_state import CatalogLeaderState
@@ -729,8 +730,11 @@ class ClusterCatalog:
         record = self.nodes.get(heartbeat.node)
         if record is None:
             return Answer(Refused(f"node {heartbeat.node} is not a member of this cluster"))
-        if record.state == "removed" or is_superseded(record, heartbeat):
-            return Answer(NodeRemoved() if record.state == "removed" else NodeSuperseded(record.address))
+        if record.state == "removed":
+            versions = (each.descriptor.range_version for each in self.range_index.iter_from(MIN_KEY))
+            return Answer(NodeRemoved(has_all_ranges=max(versions, default=0) < RANGE_VERSION_GAP))  # rule LR3
+        if is_superseded(record, heartbeat):
+            return Answer(NodeSuperseded(record.address))
         if (outcome := self.versions.check_heartbeat(heartbeat.node, heartbeat.versions)) is not None:
             return outcome
         leader_state.record_heartbeat(heartbeat.node, self.now, heartbeat.write_stall_reason)

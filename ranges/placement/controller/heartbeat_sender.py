@@ -184,13 +184,13 @@ class LocalReplicas:
         if not self._is_needed_for_merge(group_id):
             self._store.replicas.remove(group_id, replica_id)
 
-    def stop_removed(self) -> None:
+    def stop_removed(self, has_all_ranges: bool) -> None:
         """Stop the node because it was permanently removed from the cluster.
 
-        The node cannot tell whether the ranges that it still holds were rebuilt elsewhere, or were given up.
+        It may still hold replicas that have moved. Unless the cluster `has_all_ranges`, they may have been given up.
         """
         self._store.removed_from_cluster = True
-        if self._store.replicas.by_group.keys() - {PD_GROUP_ID}:
+        if not has_all_ranges and self._store.replicas.by_group.keys() - {PD_GROUP_ID}:
             advice = (
                 ", but still holds replicas. If they were given up with `argosy recover give-up`, its data directory "
                 "may have the only copy of their data, so keep it until that data is restored. Otherwise the "
@@ -305,7 +305,7 @@ class HeartbeatSender:
             batch, sent_at = dict(islice(changes.items(), count)), self._replicas.now()
             reply = yield from self._call_pd(self._build_heartbeat(batch), NODE_HEARTBEAT_TIMEOUT_SECONDS)
             if type(reply) is NodeRemoved:
-                self._replicas.stop_removed()
+                self._replicas.stop_removed(reply.has_all_ranges)
             if type(reply) is NodeSuperseded:
                 self._replicas.stop_superseded(reply.address)
             if type(reply) is NodeIncompatible:

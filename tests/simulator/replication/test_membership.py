@@ -6,7 +6,7 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
 from argosy.testing.faults.membership import UNDO_OPERATIONS
 from argosy.testing.runner.simulation import SimClient, Simulation
-from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 
 
 def call_pd(
@@ -110,3 +110,17 @@ def test_random_node_operations_undo_only_earlier_ones_and_skip_dead_nodes() -> 
     for node in cluster.nodes[1:]:
         node.dead = True
     assert {simulation.membership.next_node_request("drain", Random(seed)).node for seed in range(40)} == {1}
+
+
+def test_decommissioned_node_does_not_take_its_outdated_replicas_for_the_only_copy() -> None:
+    """A running node also has such replicas if it is removed before its next heartbeat."""
+    harness = ClusterHarness(nodes=4)
+    node = harness.leader()
+    call_pd(harness, AdminNodeOperation(node.node, "decommission"))
+    node.crash()
+    assert harness.world.run(60.0, lambda: state(harness, node.node) == "removed")
+    node.restart()
+    store = node.store
+    assert harness.world.run(10.0, lambda: node.dead)
+    assert RANGE_ID in store.replicas.by_group
+    assert "You can delete its data directory" in store.stop_reason

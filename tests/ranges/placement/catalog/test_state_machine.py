@@ -133,7 +133,7 @@ def test_a_removed_node_stays_removed() -> None:
     assert harness.call(SetNodeState(2, "leaving")) == Done()
     assert harness.call(SetNodeState(2, "removed")) == Done()
     assert type(harness.call(SetNodeState(2, "up"))) is Refused
-    assert harness.heartbeat(2) == NodeRemoved()
+    assert harness.heartbeat(2) == NodeRemoved(has_all_ranges=True)
     assert type(harness.call(SetNodeState(9, "up"))) is Refused
 
 

@@ -53,7 +53,7 @@ def test_node_is_removed_after_its_last_replica_has_moved() -> None:
     assert finish_decommission(cluster)
     assert cluster.voters() == [1, 2, 4]
     assert cluster.call(GetDrainProgress(3)) == DrainProgressResponse("removed", 0, 0, 0, 0)
-    assert cluster.heartbeat(3) == NodeRemoved()
+    assert cluster.heartbeat(3) == NodeRemoved(has_all_ranges=True)
     assert cluster.call(GetClusterStatus()).decommissioning == ()
 
 

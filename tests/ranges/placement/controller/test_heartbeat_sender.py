@@ -109,7 +109,7 @@ class FakeLocalReplicas:
         self.addresses = reply.addresses or self.addresses
         self.routes = reply.pd_nodes
 
-    def stop_removed(self) -> None:
+    def stop_removed(self, has_all_ranges: bool) -> None:
         self.stop_reason = "removed"
 
     def stop_superseded(self, address: str) -> None:

@@ -153,11 +153,11 @@ def test_superseded_node_stops_without_being_marked_removed() -> None:
     assert not store.removed_from_cluster
 
 
-def test_removed_node_advises_deleting_its_directory_only_if_it_holds_no_range() -> None:
+def test_removed_node_advises_deleting_its_directory_unless_its_ranges_may_be_lost() -> None:
     store = FakeStore()
     local = LocalReplicas(store, lambda addresses, routes: None, {})  # type: ignore[arg-type]
-    local.stop_removed()
+    local.stop_removed(has_all_ranges=False)
     assert "You can delete its data directory" in store.stop_reason
     store.replicas.by_group[3] = FakeReplica(range_machine())
-    local.stop_removed()
+    local.stop_removed(has_all_ranges=False)
     assert "only copy" in store.stop_reason and "delete" not in store.stop_reason

@@ -17,10 +17,10 @@ from argosy.bench.commands import FAMILIES, MAIN_COMMANDS, commands_of
 from argosy.bench.commands.output import EXIT_INTERRUPTED
 from argosy.bench.harness.compiled_build import exec_compiled_build
 from argosy.bench.results.errors import BenchFailed
-from argosy.cli.support.group import write_sections
 from argosy.cli.support.streams import flushed_on_exit
 from argosy.node.base.child_process import PACKAGE_ROOT
 from argosy.testing.checkers.history import Violation
+lazy from argosy.cli.support.group import write_sections
 
 
 class BenchGroup(click.Group):

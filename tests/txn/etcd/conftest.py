@@ -7,6 +7,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.txn.etcd.store import EtcdStore
+from argosy.txn.requests.gc import RaiseSafePoint
 
 
 @pytest.fixture
@@ -32,3 +33,16 @@ def run(cluster):
 @pytest.fixture
 def store(cluster):
     return EtcdStore(cluster.database._core)
+
+
+@pytest.fixture
+def raise_safe_point(run, store, split_keys):
+    """Return a function that makes the history so far unreadable, in all ranges of etcd keys."""
+
+    def raise_to_now():
+        router = store.database.router
+        timestamp = run(router.get_timestamps())
+        for key in split_keys:
+            run(router.call(ETCD_SPACE + key, RaiseSafePoint(timestamp), 10.0))
+
+    return raise_to_now

@@ -3,7 +3,6 @@
 import pytest
 
 from argosy.node.base.codec import encode
-from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.txn.etcd import errors
 from argosy.txn.etcd import model as m
 from argosy.txn.etcd.paging import PagedRange
@@ -73,12 +72,9 @@ def test_preview_has_the_sizes_of_the_remaining_pages(run, store, revision):
     assert (summary.count, summary.more) == (8, True)
 
 
-def test_revision_that_is_collected_between_two_pages_counts_as_compacted(cluster, run, store, revision):
+def test_revision_that_is_collected_between_two_pages_counts_as_compacted(raise_safe_point, run, store, revision):
     reader = PagedRange(store, m.RangeRequest(b"a", b"z"))
     run(reader.next_page())
-    safe_point = run(store.database.router.get_timestamps())
-    for replica in cluster._ready_cluster.cluster.nodes[0].store.replicas.by_group.values():
-        if replica.group_id and replica.machine.start >= ETCD_SPACE:
-            replica.machine.raise_safe_point(safe_point)
+    raise_safe_point()
     with pytest.raises(errors.Compacted):
         run(reader.next_page())

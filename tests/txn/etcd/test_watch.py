@@ -78,12 +78,9 @@ def test_compacted_revision_ends_the_watch(run, store, start, put):
     assert keys_of(run(start(start_revision=new).next_response())) == [b"b"]
 
 
-def test_garbage_collection_counts_as_compaction(cluster, run, store, start, put):
+def test_garbage_collection_counts_as_compaction(raise_safe_point, run, store, start, put):
     old = put(b"a")
-    safe_point = run(store.database.router.get_timestamps())
-    for group_id in run(store.database.group_ids_for_span(b"a", b"z")):
-        for node in cluster._ready_cluster.cluster.nodes:
-            node.store.replicas.by_group[group_id].machine.raise_safe_point(safe_point)
+    raise_safe_point()
     with pytest.raises(errors.Compacted):
         run(store.range(m.RangeRequest(b"a", revision=old)))
     oldest = run(start(start_revision=old).next_response()).compact_revision

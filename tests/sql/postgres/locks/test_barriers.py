@@ -118,6 +118,18 @@ b: {UPDATE} => UPDATE 1""",
     )
 
 
+def test_without_postgres_defaults_a_write_that_waits_too_long_for_its_barrier_can_be_retried(limited):
+    both = limited(postgres_defaults=False)
+    both.send("a", FILL)
+    for name in "ac":
+        both.send(name, f"BEGIN; {ADD_CHILDREN}")
+        both.send("b", UPDATE)
+        assert both.send(name, "COMMIT") == "40001"
+    assert both.send("c", f"BEGIN; {ADD_CHILDREN}") == "INSERT 0 30"
+    seconds = both.session("a").engine.database.timeout + 1
+    assert both.send("a", f"BEGIN; {ADD_CHILDREN}", seconds) == "40001"
+
+
 def test_large_serializable_updates_of_one_table_take_turns(limited):
     run_script(
         limited(),

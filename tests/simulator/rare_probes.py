@@ -54,6 +54,10 @@ PROBES_OF_TEST = {
         "txn: commit found after a range change (M4)",
         "txn: large commit overtaken (B5)",
     ),
+    "tests/sql/postgres/locks/test_few_requests.py::"
+    "test_short_transaction_takes_one_request_for_each_row_and_one_for_its_commit": (
+        "txn: locked row is read without a request (N14)",
+    ),
     "tests/sql/postgres/locks/test_few_requests.py::test_commit_is_rejected_if_a_locked_row_has_changed": (
         "txn: commit with locks gets OnePhaseRejected (N13)",
     ),

@@ -33,7 +33,7 @@ html_show_copyright = False
 html_copy_source = False
 
 INTERNALS_INDEX = "docs/internals/index"
-API_MODULES = ("argosy", "argosy.dbapi", "argosy.testing")
+API_MODULES = {"docs/reference/python": ("argosy", "argosy.testing"), "docs/reference/drivers": ("argosy.dbapi",)}
 
 
 def navigation(index: str) -> str:
@@ -61,8 +61,9 @@ def extend_page(app, name: str, source: list[str]) -> None:
         source[0] += navigation(source[0])
     elif name == INTERNALS_INDEX:  # As an orphan, it keeps its pages out of the users' navigation.
         source[0] = "---\norphan: true\n---\n" + source[0] + navigation(source[0])
-    elif name == "docs/reference/python":
-        source[0] += "".join(f"\n## {each}\n\n```{{eval-rst}}\n.. automodule:: {each}\n```\n" for each in API_MODULES)
+    elif name in API_MODULES:
+        for module in API_MODULES[name]:
+            source[0] += f"\n## {module}\n\n```{{eval-rst}}\n.. automodule:: {module}\n```\n"
     elif name == "docs/reference/commands":
         context = click.Context(main, info_name="argosy", terminal_width=88, **main.context_settings)
         source[0] += "".join(help_sections(context))

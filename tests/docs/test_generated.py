@@ -21,7 +21,8 @@ def test_the_tables_are_current():
     ("page", "text"),
     [
         ("docs/reference/commands", "Usage: argosy auth user add [OPTIONS] NAME"),
-        ("docs/reference/python", ".. automodule:: argosy.dbapi"),
+        ("docs/reference/python", ".. automodule:: argosy.testing"),
+        ("docs/reference/drivers", ".. automodule:: argosy.dbapi"),
         ("docs/reference/monitoring", "| `etcd_requests_total{method, code}` | Calls"),
         ("docs/reference/sql-functions", "| Window | Both | `cume_dist`, "),
     ],

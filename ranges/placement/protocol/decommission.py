@@ -110,7 +110,8 @@ class DrainProgressResponse(Message, frozen=True, tag=Tag.DRAIN_PROGRESS_RESPONS
 class NodeRemoved(Message, frozen=True, tag=Tag.NODE_REMOVED):
     """The reply to a heartbeat from a node that was permanently removed from the cluster.
 
-    `has_all_ranges` means that the cluster has never given up a range, so it needs nothing that the node still holds.
+    `has_all_ranges` means that the cluster has never given up a range or been recovered offline, so it needs nothing
+    that the node still holds.
     """
 
     has_all_ranges: bool = False

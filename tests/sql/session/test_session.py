@@ -231,9 +231,16 @@ def test_rows_stream_from_one_snapshot(table):
 
 def test_limit_reduces_the_scan_page_size(table, monkeypatch):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_500), tuple(range(1_500)))
-    pages = []
-    original = KvTransaction.scan_page
-    monkeypatch.setattr(KvTransaction, "scan_page", lambda *args: pages.append(args[3]) or original(*args))
+    table("BEGIN")
+    table("SELECT v FROM t WHERE k = 0")  # This loads the schema, which also scans.
+    pages, original = [], KvTransaction.scan_page
+
+    def recording_scan_page(self, *args):
+        if self is table.session.transaction:  # The node's background jobs scan too.
+            pages.append(args[2])
+        return original(self, *args)
+
+    monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
     assert table("SELECT k FROM t WHERE k >= 10 ORDER BY k LIMIT 3") == [(10,), (11,), (12,)]
     assert table("SELECT k FROM t ORDER BY k DESC LIMIT 2 OFFSET 1") == [(1498,), (1497,)]
     assert pages == [3, 3]

@@ -6,6 +6,7 @@ from decimal import Decimal
 import pytest
 
 from argosy.sql.base.errors import SqlError
+from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.statements.table import purge_dropped
 from argosy.sql.storage.key_encoding import (
@@ -231,16 +232,8 @@ def test_rows_stream_from_one_snapshot(table):
 
 def test_limit_reduces_the_scan_page_size(table, monkeypatch):
     table("INSERT INTO t VALUES " + ", ".join(["(?, 'x')"] * 1_500), tuple(range(1_500)))
-    table("BEGIN")
-    table("SELECT v FROM t WHERE k = 0")  # This loads the schema, which also scans.
-    pages, original = [], KvTransaction.scan_page
-
-    def recording_scan_page(self, *args):
-        if self is table.session.transaction:  # The node's background jobs scan too.
-            pages.append(args[2])
-        return original(self, *args)
-
-    monkeypatch.setattr(KvTransaction, "scan_page", recording_scan_page)
+    pages, original = [], ExecutionContext.scan_page  # The node's background jobs scan too, but not through this class.
+    monkeypatch.setattr(ExecutionContext, "scan_page", lambda *args: pages.append(args[3]) or original(*args))
     assert table("SELECT k FROM t WHERE k >= 10 ORDER BY k LIMIT 3") == [(10,), (11,), (12,)]
     assert table("SELECT k FROM t ORDER BY k DESC LIMIT 2 OFFSET 1") == [(1498,), (1497,)]
     assert pages == [3, 3]

@@ -1,12 +1,14 @@
 """Long IN lists of parameters. The binder makes them an OR of equalities, which would be slow to evaluate."""
 
 from collections.abc import Collection, Sequence
+from dataclasses import dataclass
 
 from argosy.node.base.records import Record
 from argosy.sql.base.rows import Value
 from argosy.sql.expression.nodes import Constant, Expression, Operation, Parameter, is_volatile
 
 LIST_VALUES_MIN = 32  # A shorter OR is as fast as a set that must be built first.
+KEPT_VALUES_MIN = 1_000  # The set of this many parameters is kept from one batch of rows to the next.
 
 
 class InSet(Record):
@@ -16,19 +18,25 @@ class InSet(Record):
     has_null: bool
 
 
-class ValueList(Record):
+@dataclass(slots=True)
+class ValueList:
     """`tested IN (…)` for the parameters at `positions` and some constants."""
 
     tested: Expression
     positions: list[int]
     constants: list[Value]
+    _latest: tuple[Sequence[Value], InSet] | None = None
 
     def to_set(self, params: Sequence[Value]) -> InSet:
         """Return the values of the list for one execution."""
+        latest = self._latest  # Several threads may run the plan.
+        if latest is not None and latest[0] is params:
+            return latest[1]
         values = {*self.constants, *map(params.__getitem__, self.positions)}
-        has_null = None in values
-        values.discard(None)
-        return InSet(values, has_null)
+        result = InSet(values - {None}, None in values)
+        if len(self.positions) >= KEPT_VALUES_MIN:
+            self._latest = params, result
+        return result
 
 
 def as_value_list(expression: Operation) -> ValueList | None:

@@ -72,7 +72,8 @@ def _parts(value) -> dict | None:
         case struct.Struct():
             return {"format": value.format}
     if is_dataclass(value):
-        return {each.name: getattr(value, each.name, None) for each in fields(value)}
+        # `_latest` is the cache `kept-value-sets` inside compiled code, which has an audit of its own.
+        return {each.name: getattr(value, each.name, None) for each in fields(value) if each.name != "_latest"}
     return _attributes(value) if type(value).__module__.startswith("argosy.") else None
 
 

@@ -1,12 +1,14 @@
 """The shortcuts of SQL's operators, writes and loads."""
 
 from argosy.sql.executor.subquery import _UNNEEDED, LazySubquery, evaluate_subquery
+from argosy.sql.expression.value_lists import ValueList
 from tests.shortcuts.hooks import Shortcut, always, around, declining, never, replaced, together
 
 APPLY = "sql.executor.subquery:ApplyOperator"
 LOOKUP_JOIN = "sql.executor.query.lookup_join:LookupJoin"
 SPOOL = "sql.executor.spill.spool:Spool"
 STORE = "sql.executor.writes.store:RowStore"
+TO_SET = "sql.expression.value_lists:ValueList.to_set"
 JSON = "sql.shell.transfer.reading.json_reader"
 ESTIMATOR = "sql.optimizer.estimates.rows:Estimator"
 
@@ -45,6 +47,12 @@ def _audit_block(hook, original, spool, position):
         hook.compare(row, original(spool, position), position)
         spool._cache = blocks
     return row
+
+
+def _audit_value_set(hook, original, values, params):
+    found = original(values, params)
+    hook.compare(found, original(ValueList(values.tested, values.positions, values.constants), params))
+    return found
 
 
 def _refuse_column(converter, values):
@@ -116,6 +124,13 @@ SHORTCUTS = (
         "Values that are equal in SQL are equal in a set.",
         "long-lists",
         declining("sql.expression.value_lists:as_value_list"),
+    ),
+    Shortcut(
+        "kept-value-sets",
+        "The parameters of an execution do not change.",
+        "longest-lists",
+        never(TO_SET, "latest[0] is params"),
+        around(TO_SET, _audit_value_set),
     ),
     Shortcut(
         "hashed-children",

@@ -249,6 +249,13 @@ def long_lists(lab):
     return lambda: lab.run(text, tuple(range(200)))
 
 
+def longest_lists(lab):
+    """Test a long list in a recursive query, each of whose batches has one row."""
+    step = f"SELECT n + 1 FROM steps WHERE n < 100 AND n IN ({', '.join('?' * 2_000)})"
+    text = f"WITH RECURSIVE steps (n) AS (SELECT 0 UNION ALL {step}) SELECT count(*) FROM steps"
+    return lambda: lab.run(text, tuple(range(2_000)))
+
+
 def new_arithmetic(lab):
     """Plan a query whose operators have many overloads."""
     _create(lab.pg, "priced", 5)

@@ -181,8 +181,8 @@ class TransactionState(codec.FastStruct, eq=False):
         attempt.activity.process_id = locker.process_id
         locker.rank = 0
         settings = self.session.settings
-        locker.timeout = settings.lock_seconds
-        if not settings.has_lock_timeout and locker.database.timeout < locker.timeout:
+        locker.timeout, locker.is_timeout_chosen = settings.lock_seconds, settings.has_lock_timeout
+        if not locker.is_timeout_chosen and locker.database.timeout < locker.timeout:
             locker.timeout = locker.database.timeout
         if loading := self.transaction.loading:
             loading.scanned_tables, loading.changed_tables = set(), []

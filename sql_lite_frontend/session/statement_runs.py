@@ -6,6 +6,7 @@ from argosy.sql.executor.transaction_state import Checkpoint, TransactionState
 from argosy.sql.executor.undo import ON_RESTART, ON_ROLLBACK
 from argosy.sql.session.loading import Body
 from argosy.sql.storage.catalog_dependency import TableChanged
+from argosy.txn.client.locks.locker import unrequested
 lazy from argosy.sql.executor.restart import OpenCursors, Restart, StaleSnapshot
 lazy from argosy.txn.client.revalidation import next_snapshot
 
@@ -61,6 +62,7 @@ def _remove_reason(
         if locked_storage.get(table.id, table.storage_id) != table.storage_id:
             state.give_up_locks(first_lock)  # A lock on replaced storage would hold up its purge.
         locked_storage[table.id] = table.storage_id
-        yield from lock_storage(state.transaction, table, mode)
+        wait = lock_storage(state.transaction, table, mode)
+        yield from unrequested(wait, state.session.locker, state.transaction.range_key(table.prefix))
     if not state.is_read_committed:
         yield from state.transaction.refresh()

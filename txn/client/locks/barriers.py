@@ -6,8 +6,8 @@ from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import PermissionDenied
-from argosy.txn.client.errors import blocked_error
 from argosy.txn.client.locks.held import locks_of
+from argosy.txn.client.locks.locker import unrequested
 from argosy.txn.contention.modes import (
     EXCLUSIVE_MODES,
     NO_MODES,
@@ -15,7 +15,6 @@ from argosy.txn.contention.modes import (
     PREFIX_SHARE,
     PREFIX_SHARE_ROW_EXCLUSIVE,
 )
-from argosy.txn.protocol.errors import LockTimeout
 lazy from argosy.txn.client.transaction import KvTransaction
 
 BRIEF_WAIT_SECONDS: Final = 0.4  # So short a wait is never reported, and cannot complete a deadlock (rule N6).
@@ -30,13 +29,9 @@ def raise_barrier(transaction: "KvTransaction", prefix: bytes) -> Coro[None]:
     held = locks_of(transaction)
     can_repeat = state.is_read_committed or state.is_committing  # An open writer then costs only another run.
     with suppress(PermissionDenied):
-        try:  # As an open writer, the request passes other barriers.
-            yield from held.acquire_prefix(prefix, PREFIX_BARRIER, inside=EXCLUSIVE_MODES if can_repeat else NO_MODES)
-        except LockTimeout:
-            if state.locker is not None and state.locker.is_pessimistic:
-                raise
-            # The caller has asked for no lock, and expects a conflict when its write cannot get through.
-            raise blocked_error(prefix) from None
+        # As an open writer, the request passes other barriers.
+        wait = held.acquire_prefix(prefix, PREFIX_BARRIER, inside=EXCLUSIVE_MODES if can_repeat else NO_MODES)
+        yield from unrequested(wait, state.locker, prefix)
         position = held.position
         mode = PREFIX_SHARE if state.is_committing else PREFIX_SHARE_ROW_EXCLUSIVE
         for _ in range(1 if can_repeat else ceil(state.timeout / BRIEF_WAIT_SECONDS)):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.ranges.routing.router import RPC_TIMEOUT_SECONDS
+from argosy.txn.client.errors import blocked_error
 from argosy.txn.contention.lock_messages import (
     BLOCKERS_MAX,
     PROCESS_ID_BYTES,
@@ -14,6 +15,7 @@ from argosy.txn.contention.lock_messages import (
     party_of,
     process_id_of,
 )
+from argosy.txn.protocol.errors import LockTimeout
 
 if TYPE_CHECKING:
     from argosy.txn.client.database import KvDatabase
@@ -44,6 +46,7 @@ class Locker:
         self.is_pessimistic = is_pessimistic
         self.process_id = process_id
         self.timeout = inf
+        self.is_timeout_chosen = False  # whether the user has set `timeout`
         self.rank = 0
         self.attempts: dict[HeldLocks, float] = {}
         self.has_unwanted = False
@@ -136,3 +139,13 @@ class Locker:
 
 def _ignore(_: object) -> None:
     pass
+
+
+def unrequested[T](wait: Coro[T], locker: Locker | None, prefix: bytes) -> Coro[T]:
+    """Wait for a lock that the user has not asked for. A timeout aborts the attempt, unless the user expects one."""
+    try:
+        return (yield from wait)
+    except LockTimeout:
+        if locker is not None and (locker.is_pessimistic or locker.is_timeout_chosen):
+            raise
+        raise blocked_error(prefix) from None

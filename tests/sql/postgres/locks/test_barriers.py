@@ -118,7 +118,8 @@ b: {UPDATE} => UPDATE 1""",
     )
 
 
-def test_without_postgres_defaults_a_write_that_waits_too_long_for_its_barrier_can_be_retried(limited):
+@pytest.mark.parametrize(("lock_timeout", "state"), [("DEFAULT", "40001"), ("'200ms'", "55P03")])
+def test_without_postgres_defaults_the_wait_for_a_barrier_times_out_only_on_request(limited, lock_timeout, state):
     both = limited(postgres_defaults=False)
     both.send("a", FILL)
     for name in "ac":
@@ -127,7 +128,16 @@ def test_without_postgres_defaults_a_write_that_waits_too_long_for_its_barrier_c
         assert both.send(name, "COMMIT") == "40001"
     assert both.send("c", f"BEGIN; {ADD_CHILDREN}") == "INSERT 0 30"
     seconds = both.session("a").engine.database.timeout + 1
-    assert both.send("a", f"BEGIN; {ADD_CHILDREN}", seconds) == "40001"
+    both.send("a", f"SET lock_timeout = {lock_timeout}")
+    assert both.send("a", f"BEGIN; {ADD_CHILDREN}", seconds) == state
+
+
+@pytest.mark.parametrize(("lock_timeout", "state"), [("DEFAULT", "40001"), ("'200ms'", "55P03")])
+def test_without_postgres_defaults_the_retry_of_a_check_times_out_only_on_request(limited, race, lock_timeout, state):
+    both = limited(postgres_defaults=False)
+    both.send("c", "BEGIN; SELECT * FROM t WHERE id = 1 FOR UPDATE")
+    both.send("a", f"SET lock_timeout = {lock_timeout}")
+    assert race(both, "ALTER TABLE t ADD CHECK (v >= 0)", UPDATE, seconds=1.0, small_errors=[SqlError]) == state
 
 
 def test_large_serializable_updates_of_one_table_take_turns(limited):

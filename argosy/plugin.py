@@ -7,16 +7,18 @@ simulator is imported only when a test uses it.
 
 import sys
 from collections.abc import Awaitable, Callable, Generator
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 from zlib import crc32
 
 import pytest
 
 from argosy.loading import PlainImporter
-lazy from argosy import testing
-lazy from argosy.runtime.entry import DatabaseContext
-lazy from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
-lazy from argosy.testing.controls import NodeLabels
+
+# pytest reads every attribute of a plugin, which would resolve lazy imports.
+if TYPE_CHECKING:
+    from argosy.runtime.entry import DatabaseContext
+    from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
+    from argosy.testing.controls import NodeLabels
 
 SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
 
@@ -31,6 +33,8 @@ class ClusterFactory:
         self, nodes: int = 3, *, labels: "NodeLabels | None" = None
     ) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
         """Return a simulated cluster for `with`, or for `async with` under trio. See `argosy.testing.cluster`."""
+        from argosy import testing
+
         return testing.cluster(nodes, self.seed, labels=labels)
 
     def run[T](
@@ -42,6 +46,8 @@ class ClusterFactory:
         labels: "NodeLabels | None" = None,
     ) -> T:
         """Run the async function `main` against a simulated cluster. See `argosy.testing.run`."""
+        from argosy import testing
+
         return testing.run(main, nodes=nodes, seed=self.seed, library=library, labels=labels)
 
 

@@ -21,7 +21,7 @@ def use():
     row = (now, now.date(), now.replace(tzinfo=datetime.UTC))
     with argosy.open(":memory:") as db:
         db.mapping("m").put(1, row)
-        assert db.mapping("m").get(1) == list(row)
+        assert db.mapping("m").get(1) == row
         assert [type(each).__name__ for each in db.mapping("m").get(1)] == ["datetime", "date", "datetime"]
         for dialect, marks in ("argosy", "?, ?, ?"), ("postgres", "$1, $2, $3"):
             run = dbapi.connect(db, autocommit=True, dialect=dialect).execute

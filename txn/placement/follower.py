@@ -220,7 +220,9 @@ class RuleFollower:
             name = sql_name(database, tables[subject.table_id].name)
             live.append(tables[subject.table_id].prefix)
         elif live or dropped:
-            name = rule.name.removesuffix(DROPPED).removesuffix(INCOMPLETE) + ("" if live else DROPPED)
+            # All storage of an unfinished copy has leases. A dropped table may still have that of an abandoned rewrite.
+            is_dropped = not live or rule.name.endswith(DROPPED) or gained_starts(storage_spans(live), rule.spans)
+            name = rule.name.removesuffix(DROPPED).removesuffix(INCOMPLETE) + (DROPPED if is_dropped else "")
         else:
             return RemovePlacementRule(rule.subject, rule.name)
         spans = storage_spans(live + dropped)

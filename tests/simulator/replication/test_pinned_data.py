@@ -21,6 +21,7 @@ from argosy.ranges.placement.catalog.rules import RuleCatalog
 from argosy.ranges.placement.protocol.admin import ListRanges
 from argosy.ranges.placement.protocol.messages import ClusterSettings, GetRoutes, SetSettings
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
+from argosy.sql.session.session import SqlEngine
 from argosy.sql.statements import index
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.storage.key_encoding import lease_key, table_prefix
@@ -192,6 +193,20 @@ def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     assert regions.rule_names() == {"database argosy", "table argosy.sales (dropped)"}
     regions.clear_dropped()
     assert regions.rule_names() == {"database argosy"}
+
+
+@pytest.mark.parametrize("drop", ["DROP TABLE orders", "DROP TABLE orders; " + CREATE.format("orders")])
+def test_rule_of_a_dropped_table_is_marked_although_a_rewrite_still_has_a_lease(regions, drop):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("asia", table="orders")
+    rewriter = SqlEngine(regions.core.router).session()
+    for text in ("BEGIN", "ALTER TABLE orders ALTER a TYPE text"):
+        regions.execute(rewriter.execute(text))
+    regions.execute(rewriter.within(lambda state: state.transaction.loading.lease(), writes=True))
+    regions.sql(drop)
+    for _ in range(2):
+        regions.world.run(follower.MARKER_SECONDS + 1)
+        assert regions.rule_names() == {"table argosy.orders (dropped)"}
 
 
 def test_schema_change_makes_the_follower_read_only_its_descriptor(regions, monkeypatch):

@@ -46,6 +46,9 @@ class Benchmark:
         environment = release.environment | {INTERPRETED_ENV_VAR: "1", "PYTHONDONTWRITEBYTECODE": ""}
         # Otherwise the nodes and clients that the benchmark starts would import this tree, from the working directory.
         environment["PYTHONSAFEPATH"] = "1"
+        if "--read" in arguments:
+            # A host that evicts idle pages would double the cost of gets for the release that loads its rows first.
+            environment["ARGOSY_BENCH_DIR"] = "/dev/shm"
         self.process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.results: dict[str, Runs] = {}
 

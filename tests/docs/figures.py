@@ -130,13 +130,6 @@ def both_systems(rows, part, peer, **fields):
     return ours, next(row for row in rows[rows.index(ours) :] if row.get("peer") == peer_name(rows, peer))
 
 
-def caveat(rows):
-    """Return a sentence if etcd's recorded results are not those of a transfer."""
-    if not any(row.get("operation") == "compare-and-put" for row in rows):
-        return ""
-    return " In these figures, etcd does less than a transfer: its transaction compares and puts only one key."
-
-
 def headline(rows):
     lines = []
     for label, peer, operation in HEADLINE:
@@ -145,7 +138,7 @@ def headline(rows):
         lines.append((label, peer, *rates, *ratios))
     figures = table(("Workload", "Peer", "Argosy, per second", "Peer, per second", "Ratio", "Ratio, compiled"), lines)
     seconds = abouts(rows)["headline"]["parameters"]["seconds"]
-    return "\n".join((figures, paragraph(f"Each run on a cluster lasts {seconds:g} s.{caveat(rows)}")))
+    return "\n".join((figures, paragraph(f"Each run on a cluster lasts {seconds:g} s.")))
 
 
 def latencies(systems):
@@ -158,8 +151,7 @@ def latency(rows):
         for label, peer, operation in HEADLINE
         if peer != "SQLite"
     ]
-    figures = table(("Workload", "p50", "p99", "Peer's p50", "Peer's p99"), lines)
-    return "\n".join((figures, paragraph(caveat(rows).strip()))) if caveat(rows) else figures
+    return table(("Workload", "p50", "p99", "Peer's p50", "Peer's p99"), lines)
 
 
 def one_range(rows):
@@ -224,12 +216,8 @@ def mean_ratio(cases):
     return number(geometric_mean(ratios[CPU] for *_, ratios in cases), 2)
 
 
-NO_FEATURES = "No results are recorded for the features; `argosy bench features` prints them, the worst ratio first.\n"
-
-
 def feature_summary(rows):
-    if not (cases := feature_cases(rows)):
-        return NO_FEATURES
+    cases = feature_cases(rows)
     worst = [
         f"{number(ratios[CPU], 2)} for `{ours['operation']}` against {theirs['peer']}"
         for ours, theirs, ratios in cases[:WORST_FEATURES_IN_README]
@@ -241,8 +229,7 @@ def feature_summary(rows):
 
 
 def features(rows):
-    if not (cases := feature_cases(rows)):
-        return NO_FEATURES
+    cases = feature_cases(rows)
     by_interface = {}
     for case in cases:
         by_interface.setdefault(f"`{case[0]['operation'].partition('-')[0]}`", []).append(case)

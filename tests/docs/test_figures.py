@@ -32,15 +32,6 @@ def test_tables_have_the_rate_and_p99_of_both_systems_also_for_the_gateway():
     assert "| Puts through the etcd gateway | 2.0 ms | 250 ms | 1.0 ms | 31 ms |" in figures.latency(rows)
 
 
-@pytest.mark.parametrize("operation", ["transfer", "compare-and-put"])
-def test_tables_say_if_etcd_did_less_than_a_transfer(operation):
-    rows = read_results(figures.RESULTS)
-    for part in ("headline", "compiled"):
-        figures.both_systems(rows, part, "etcd", operation="transfer")[1]["operation"] = operation
-    for block in (figures.headline, figures.latency):
-        assert ("less than a transfer" in block(rows)) == (operation != "transfer")
-
-
 def test_features_are_ranked_by_their_large_input():
     rows = [
         {"part": "features", "operation": name, "shape": {"size": size}, figures.CPU: cpu, **system}
@@ -51,7 +42,6 @@ def test_features_are_ranked_by_their_large_input():
     assert "| `keys` | 2 | 4.0 |" in figures.features(rows)
     assert "| `keys-put` | sqlite3 | 40.0 | 5.00 | 8.0 |\n| `orm-insert` |" in figures.features(rows)
     assert "worst ratios are 8.0 for `keys-put`" in " ".join(figures.feature_summary(rows).split())
-    assert "`argosy bench features` prints them" in figures.features([])
 
 
 def test_curve_has_narrow_intervals():

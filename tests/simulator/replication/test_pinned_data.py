@@ -24,6 +24,7 @@ from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlace
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.statements import index
 from argosy.sql.storage.catalog import all_tables
+from argosy.sql.storage.databases import resolve_database
 from argosy.sql.storage.key_encoding import lease_key, table_prefix
 from argosy.sql.storage.unpublished import storage
 from argosy.sql.storage.unpublished.placement import WAIT_SECONDS_MAX
@@ -195,18 +196,40 @@ def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     assert regions.rule_names() == {"database argosy"}
 
 
+def abandon_rewrite(regions, engine):
+    """Leave a rewrite of `orders` uncommitted, with a lease on its new storage."""
+    rewriter = engine.session()
+    for text in ("BEGIN", "ALTER TABLE orders ALTER a TYPE text"):
+        regions.execute(rewriter.execute(text))
+    regions.execute(rewriter.within(lambda state: state.transaction.loading.lease(), writes=True))
+
+
+def check_rule_names_stay(regions, expected):
+    for _ in range(2):
+        regions.world.run(follower.MARKER_SECONDS + 1)
+        assert regions.rule_names() == expected
+
+
 @pytest.mark.parametrize("drop", ["DROP TABLE orders", "DROP TABLE orders; " + CREATE.format("orders")])
 def test_rule_of_a_dropped_table_is_marked_although_a_rewrite_still_has_a_lease(regions, drop):
     regions.sql(CREATE.format("orders"))
     regions.pin("asia", table="orders")
-    rewriter = SqlEngine(regions.core.router).session()
-    for text in ("BEGIN", "ALTER TABLE orders ALTER a TYPE text"):
-        regions.execute(rewriter.execute(text))
-    regions.execute(rewriter.within(lambda state: state.transaction.loading.lease(), writes=True))
+    abandon_rewrite(regions, SqlEngine(regions.core.router))
     regions.sql(drop)
-    for _ in range(2):
-        regions.world.run(follower.MARKER_SECONDS + 1)
-        assert regions.rule_names() == {"table argosy.orders (dropped)"}
+    check_rule_names_stay(regions, {"table argosy.orders (dropped)"})
+
+
+def test_rules_of_a_dropped_database_are_marked_although_a_rewrite_still_has_a_lease(regions):
+    regions.sql("CREATE DATABASE shop")
+    database_id = regions.execute(resolve_database(regions.core.with_keyspace(SQL_SPACE), "shop"))
+    engine = SqlEngine(regions.core.router, database_id=database_id)
+    for text in CREATE.format("orders").split(";"):
+        regions.execute(engine.session().execute(text))
+    regions.pin("asia", table="orders", database="shop")
+    regions.pin("eu", database="shop")
+    abandon_rewrite(regions, engine)
+    regions.sql("DROP DATABASE shop")
+    check_rule_names_stay(regions, {"database shop (dropped)", "table shop.orders (dropped)"})
 
 
 def test_schema_change_makes_the_follower_read_only_its_descriptor(regions, monkeypatch):
@@ -248,6 +271,23 @@ def test_copies_get_the_rules_of_their_source_before_their_rows(regions, spills,
     assert {"table argosy.undone", "database shop", "table shop.orders"} <= regions.rule_names()
     db.restore_copy(prefix="a/b", to="z", at=at, allow_empty=True)
     assert [regions.execute(regions.regions_of(USER_SPACE + key)) for key in (b"z/a", b"z/c")] == ["eu", "us"]
+
+
+def test_rules_of_an_unfinished_copy_are_not_marked_as_dropped(regions, tmp_path, monkeypatch):
+    regions.sql("; ".join(CREATE.format(name) for name in ("orders", "sales")))
+    regions.pin("asia", table="orders")
+    regions.pin("eu", database="argosy")
+    regions.db.backup(tmp_path)
+    names, write = set(), storage.write_in_batches
+
+    def write_late(database, *arguments):
+        yield Sleep(follower.MARKER_SECONDS + 1)
+        names.update(each.name for each in (yield from fetch_rules(database)))
+        yield from write(database, *arguments)
+
+    monkeypatch.setattr(storage, "write_in_batches", write_late)
+    regions.db.restore_copy(database="argosy", to="shop", source=tmp_path, allow_empty=True)
+    assert names == {"database argosy", "table argosy.orders", "database shop", "table shop.orders"}
 
 
 def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monkeypatch):

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from argosy.bench.results.compare import read_results
-from argosy.bench.results.intervals import Interval
+from argosy.bench.results.intervals import Interval, ratio_interval
 from tests.docs import figures
 from tests.release.journal import PASSED, Journal, Result
 
@@ -45,10 +45,13 @@ def test_features_are_ranked_by_their_large_input():
 
 
 def test_curve_has_narrow_intervals():
-    speed_ups = figures.speed_ups(read_results(figures.RESULTS))
-    assert speed_ups
-    for row in speed_ups:
-        assert Interval(row["per_second"], row["per_second_margin"]).is_narrow, row["operation"]
+    rows = read_results(figures.RESULTS)
+    assert figures.speed_ups(rows)
+    for row in figures.speed_ups(rows):
+        sizes = (figures.find(rows, "scaling", peer="argosy", operation=row["operation"], nodes=n) for n in (9, 3))
+        interval = ratio_interval(*(each["runs"]["per_second"] for each in sizes))  # The row has it rounded.
+        assert str(interval) == str(Interval(row["per_second"], row["per_second_margin"]))
+        assert interval.is_narrow, row["operation"]
 
 
 def test_outdated_compiled_build_is_refused(tmp_path):

@@ -30,5 +30,7 @@ class Dev(LoggedProcess):
 
 def is_alive(pid):
     with suppress(FileNotFoundError, ProcessLookupError):
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
+        # The main thread can be a zombie while another one still holds the files and their locks.
+        status = Path(f"/proc/{pid}/status").read_text()
+        return "\nState:\tZ" not in status or "\nThreads:\t1\n" not in status
     return False

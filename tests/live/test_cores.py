@@ -5,7 +5,6 @@ import os
 import shutil
 import signal
 import socket
-from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from http.client import HTTPConnection
@@ -114,8 +113,8 @@ def check_stopped_directory(data, tmp_path):
         argosy.open(data)
     second = argosy.compact(data / "store2").size_after
     assert second < argosy.compact(data).size_before - second
-    report = json.loads(cli("check", "--data", data, "--json", "--salvage-to", tmp_path / "copy"))
-    assert report["ranges"] == len(KEYS) + 1 and (tmp_path / "copy/store2/identity").exists()
+    cli("check", "--data", data, "--salvage-to", tmp_path / "copy")
+    assert (tmp_path / "copy/store2/identity").exists()
     assert "; node 2: " in cli("recover", "collect", "--data", data, "--output", tmp_path / "collected")
 
 
@@ -142,7 +141,7 @@ def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
         cli("split", key, "--connect", one.address)
     workers = [each["gateway_pid"] for each in one.logged("the gateway is running", 3)]
     check_sql_workers(f"postgresql://argosy@127.0.0.1:{pg_port}/argosy")
-    wait_for("evenly spread ranges", lambda: sorted(Counter(map(tuple, one.holders())).values()) == [2, 3])
+    wait_for("evenly spread ranges", lambda: sorted(one.holders()) in ([[1]] * n + [[2]] * (5 - n) for n in (2, 3)))
     assert [dict(each["labels"])["host"] for each in one.ask("nodes")] == [os.uname().nodename] * 2
     check_metrics(http_port)
 
@@ -154,6 +153,12 @@ def test_directory_grows_to_two_cores_and_shrinks_again(machine, tmp_path):
     one.process.stop(signal.SIGKILL)
     wait_for("all processes to exit", lambda: not any(map(is_alive, processes)))
     check_stopped_directory(one.data, tmp_path)
+
+    # After the kill, a split may be only in the log. A clean stop flushes it to the state store, which is counted.
+    one.start(2)
+    wait_for("a healthy cluster", lambda: one.ask("status")["healthy"])
+    assert one.process.stop() == 0
+    assert json.loads(cli("check", "--data", one.data, "--json"))["ranges"] == len(KEYS) + 1
 
     one.start(2)
     wait_for("a healthy cluster", lambda: one.ask("status")["healthy"])

@@ -2,6 +2,7 @@
 
 from bisect import bisect_left
 from collections import defaultdict
+from collections.abc import Mapping
 from contextlib import suppress
 from math import inf
 from typing import Final
@@ -193,7 +194,7 @@ class RuleFollower:
                 readable.add(database_id)
         for subject, rule in rules.items():
             if subject.database_id in readable and context.catalog.placement_rules.get(rule.subject) == rule:
-                command = self._change(rule, subject, names.get(subject.database_id), unlisted)
+                command = self._change(rule, subject, names, unlisted)
                 if command and (yield from context.call_pd(command)) != Done():
                     return False
                 if isinstance(command, SetRuleSpans):
@@ -207,10 +208,10 @@ class RuleFollower:
         return True
 
     def _change(
-        self, rule: PlacementRule, subject: SqlSubject, database: str | None, unlisted: _Unlisted
+        self, rule: PlacementRule, subject: SqlSubject, names: Mapping[int, str], unlisted: _Unlisted
     ) -> SetRuleSpans | RemovePlacementRule | None:
         """Return the command that brings a rule up to date, if it needs one."""
-        tables = self._tables[subject.database_id].by_id
+        database, tables = names.get(subject.database_id), self._tables[subject.database_id].by_id
         live = [*unlisted.claimed[subject], *_covered(rule, unlisted.loading)]
         dropped = _covered(rule, unlisted.dropped)
         if database is not None and not subject.table_id:
@@ -220,9 +221,11 @@ class RuleFollower:
             name = sql_name(database, tables[subject.table_id].name)
             live.append(tables[subject.table_id].prefix)
         elif live or dropped:
+            name = rule.name.removesuffix(DROPPED).removesuffix(INCOMPLETE)
             # All storage of an unfinished copy has leases. A dropped table may still have that of an abandoned rewrite.
             is_dropped = not live or rule.name.endswith(DROPPED) or gained_starts(storage_spans(live), rule.spans)
-            name = rule.name.removesuffix(DROPPED).removesuffix(INCOMPLETE) + (DROPPED if is_dropped else "")
+            if is_dropped or not self._can_appear(name, subject, names, unlisted):
+                name += DROPPED
         else:
             return RemovePlacementRule(rule.subject, rule.name)
         spans = storage_spans(live + dropped)
@@ -232,3 +235,11 @@ class RuleFollower:
             name += INCOMPLETE
             spans = spans[:RULE_SPANS_MAX]
         return None if (name, spans) == (rule.name, rule.spans) else SetRuleSpans(rule.subject, name, spans)
+
+    def _can_appear(self, name: str, subject: SqlSubject, names: Mapping[int, str], unlisted: _Unlisted) -> bool:
+        """Return whether a copy could still publish a table or database that does not exist, under this rule name."""
+        if (database := names.get(subject.database_id)) is not None:
+            tables = self._tables[subject.database_id].by_id
+            return all(name != sql_name(database, each.name) for each in tables.values())
+        is_taken = any(name == sql_name(each) or name.startswith(sql_name(each, "")) for each in names.values())
+        return not is_taken and not unlisted.claimed[subject]  # The leases of a database's copy name no table.

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 import argosy
 from argosy.api import placement
 from argosy.backup import create, restore
+from argosy.backup.copies.tables import SqlCopy
 from argosy.backup.jobs import ignore_progress, run_job
 from argosy.backup.placement import fetch_rules, place_copy
 from argosy.backup.repository import Repository
@@ -196,12 +197,12 @@ def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     assert regions.rule_names() == {"database argosy"}
 
 
-def abandon_rewrite(regions, engine):
-    """Leave a rewrite of `orders` uncommitted, with a lease on its new storage."""
-    rewriter = engine.session()
-    for text in ("BEGIN", "ALTER TABLE orders ALTER a TYPE text"):
-        regions.execute(rewriter.execute(text))
-    regions.execute(rewriter.within(lambda state: state.transaction.loading.lease(), writes=True))
+def abandon(regions, engine, statement="ALTER TABLE orders ALTER a TYPE text"):
+    """Leave a statement uncommitted, with a lease on its new storage."""
+    session = engine.session()
+    for text in ("BEGIN", statement):
+        regions.execute(session.execute(text))
+    regions.execute(session.within(lambda state: state.transaction.loading.lease(), writes=True))
 
 
 def check_rule_names_stay(regions, expected):
@@ -214,7 +215,7 @@ def check_rule_names_stay(regions, expected):
 def test_rule_of_a_dropped_table_is_marked_although_a_rewrite_still_has_a_lease(regions, drop):
     regions.sql(CREATE.format("orders"))
     regions.pin("asia", table="orders")
-    abandon_rewrite(regions, SqlEngine(regions.core.router))
+    abandon(regions, SqlEngine(regions.core.router))
     regions.sql(drop)
     check_rule_names_stay(regions, {"table argosy.orders (dropped)"})
 
@@ -227,9 +228,18 @@ def test_rules_of_a_dropped_database_are_marked_although_a_rewrite_still_has_a_l
         regions.execute(engine.session().execute(text))
     regions.pin("asia", table="orders", database="shop")
     regions.pin("eu", database="shop")
-    abandon_rewrite(regions, engine)
+    abandon(regions, engine)
     regions.sql("DROP DATABASE shop")
     check_rule_names_stay(regions, {"database shop (dropped)", "table shop.orders (dropped)"})
+
+
+def test_rule_of_a_dropped_database_is_marked_although_its_only_table_was_never_committed(regions):
+    regions.sql("CREATE DATABASE shop")
+    regions.pin("eu", database="shop")
+    database_id = regions.execute(resolve_database(regions.core.with_keyspace(SQL_SPACE), "shop"))
+    abandon(regions, SqlEngine(regions.core.router, database_id=database_id), "CREATE TABLE orders (k int)")
+    regions.sql("DROP DATABASE shop")
+    check_rule_names_stay(regions, {"database shop (dropped)"})
 
 
 def test_schema_change_makes_the_follower_read_only_its_descriptor(regions, monkeypatch):
@@ -288,6 +298,31 @@ def test_rules_of_an_unfinished_copy_are_not_marked_as_dropped(regions, tmp_path
     monkeypatch.setattr(storage, "write_in_batches", write_late)
     regions.db.restore_copy(database="argosy", to="shop", source=tmp_path, allow_empty=True)
     assert names == {"database argosy", "table argosy.orders", "database shop", "table shop.orders"}
+
+
+@pytest.mark.parametrize(
+    ("source", "namesake", "expected"),
+    [
+        ({"table": "orders"}, CREATE.format("shop"), {"table argosy.shop (dropped)"}),
+        ({"database": "argosy"}, "CREATE DATABASE shop", {"database shop (dropped)", "table shop.orders (dropped)"}),
+    ],
+)
+def test_rules_of_an_abandoned_copy_do_not_seem_to_hold_for_a_namesake(
+    regions, tmp_path, monkeypatch, source, namesake, expected
+):
+    regions.sql(CREATE.format("orders"))
+    regions.pin("asia", table="orders")
+    regions.pin("eu", database="argosy")
+    regions.db.backup(tmp_path)
+
+    def die(*_):
+        raise GeneratorExit
+
+    with monkeypatch.context() as patch, pytest.raises(GeneratorExit):
+        patch.setattr(SqlCopy, "_write", die)
+        regions.db.restore_copy(**source, to="shop", source=tmp_path, allow_empty=True)
+    regions.sql(namesake)
+    check_rule_names_stay(regions, {"database argosy", "table argosy.orders", *expected})
 
 
 def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monkeypatch):

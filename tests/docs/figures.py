@@ -224,7 +224,8 @@ def feature_summary(rows):
     ]
     return paragraph(
         f"Over the {len(cases)} cases of `argosy bench features`, Argosy needs {mean_ratio(cases)} times the CPU time "
-        f"of its peers, as a geometric mean. The worst ratios are {', '.join(worst[:-1])} and {worst[-1]}."
+        f"of its peers, as a geometric mean. "
+        f"The highest, and thus worst, of these ratios are {', '.join(worst[:-1])} and {worst[-1]}."
     )
 
 

@@ -41,7 +41,7 @@ def test_features_are_ranked_by_their_large_input():
     ]
     assert "| `keys` | 2 | 4.0 |" in figures.features(rows)
     assert "| `keys-put` | sqlite3 | 40.0 | 5.00 | 8.0 |\n| `orm-insert` |" in figures.features(rows)
-    assert "worst ratios are 8.0 for `keys-put`" in " ".join(figures.feature_summary(rows).split())
+    assert "of these ratios are 8.0 for `keys-put`" in " ".join(figures.feature_summary(rows).split())
 
 
 def test_curve_has_narrow_intervals():

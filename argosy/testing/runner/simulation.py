@@ -289,6 +289,9 @@ class Simulation:
         if self._wild_clocks:  # Liveness is not guaranteed with such clocks.
             for node in self.cluster.nodes:
                 node.set_clock_rate(1.0)
+        # A step is charged for all its page faults at once, so a slow disk can outlast the healing.
+        if (blocked := max(node.stepper.blocked_until for node in self.cluster.nodes) - self.world.now) > 0:
+            self.world.run(blocked)
         healed_at = self.world.now
         self.admin_client.spawn(self.membership.undo_node_operations())
         self._run_until_done(

@@ -185,6 +185,7 @@ class ProcessStepper:
         self._clock_offset = world.rng.uniform(0, CLOCK_OFFSET_SECONDS)
         self.clock_rate = 1 + world.rng.uniform(-world.clock_rate_error, world.clock_rate_error)
         self._busy_until = 0.0  # the end of the current step or pause
+        self.blocked_until = 0.0  # the end of the last wait for a disk within a step
         # The cost of each Raft message received or sent, to model a process that is short of CPU.
         self.seconds_per_message = 0.0
         self._starved_until = 0.0
@@ -200,7 +201,7 @@ class ProcessStepper:
     def start(self) -> None:
         """Discard all earlier events and wakeups, and request the first step."""
         self._inbox = []
-        self._busy_until = self._world.now
+        self._busy_until = self.blocked_until = self._world.now
         self._next_step_at = self._wake_at_local = self._wake_at_world = inf
         self.request_step()
 
@@ -211,7 +212,7 @@ class ProcessStepper:
     def block(self, seconds: float) -> bool:
         """Make the running step take longer. Returns False outside a step, such as in a checker."""
         if self._is_stepping:
-            self._busy_until += seconds
+            self.blocked_until = self._busy_until = self._busy_until + seconds
         return self._is_stepping
 
     def starve(self, seconds: float, mean_pause: float, rng: Random) -> None:

@@ -11,6 +11,7 @@ from argosy.node.raftstore import page_waits
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.protocol.admin import AdminSplit
+from argosy.testing.runner.simulation import Simulation
 from argosy.txn.requests.read import Refresh
 from tests.simulator.cluster_harness import ClusterHarness
 
@@ -194,3 +195,25 @@ def test_ranges_are_served_while_all_nodes_are_warming():
         node.restart()
     harness.put(b"second", b"row")
     assert harness.leader().state_store.is_warming()
+
+
+def test_liveness_is_checked_only_after_the_page_faults_of_the_last_step():
+    simulation = Simulation(1, "bank", seconds=2.0, faults=(), nodes=3, ranges=1)
+    fault_seconds = 100.0
+
+    def block_once():
+        node = simulation.cluster.nodes[0]
+        store, step = node.store, node.store.step
+
+        def blocked_step(*arguments):
+            store.step = step
+            assert node.stepper.block(fault_seconds)
+            return step(*arguments)
+
+        store.step = blocked_step
+        node.stepper.request_step()
+
+    stop = simulation.nemesis.stop
+    simulation.nemesis.stop = lambda: (block_once(), simulation.world.run(0.1), stop())
+    simulation.run()
+    assert simulation.world.now > fault_seconds

@@ -107,6 +107,7 @@ def test_fresh_commit_fails_exactly_if_a_read_has_changed(db, written, changed):
     assert db.count() == 1 + len(written) * (not changed)
 
 
+@pytest.mark.usefixtures("calm_network")  # A latency spike can abort a commit, and this one is not retried.
 def test_keyspace_view_shares_savepoints_and_the_commit(db):
     transaction, run = db._core.begin(), db.runner.run
     view = transaction.in_keyspace(SQL_SPACE)

@@ -285,13 +285,7 @@ class Simulation:
             self._active_clients += 1
             process.spawn(self._client_loop(number, process.database, end), self._on_client_done)
         self._run_with_rules(end)
-        self.nemesis.stop()
-        if self._wild_clocks:  # Liveness is not guaranteed with such clocks.
-            for node in self.cluster.nodes:
-                node.set_clock_rate(1.0)
-        # A step is charged for all its page faults at once, so a slow disk can outlast the healing.
-        if (blocked := max(node.stepper.blocked_until for node in self.cluster.nodes) - self.world.now) > 0:
-            self.world.run(blocked)
+        self._heal()
         healed_at = self.world.now
         self.admin_client.spawn(self.membership.undo_node_operations())
         self._run_until_done(
@@ -307,6 +301,16 @@ class Simulation:
         if not self._wild_clocks:
             self.workload.check()
         self._check_convergence(self._watch_checker)
+
+    def _heal(self) -> None:
+        """End all faults."""
+        self.nemesis.stop()
+        if self._wild_clocks:  # Liveness is not guaranteed with such clocks.
+            for node in self.cluster.nodes:
+                node.set_clock_rate(1.0)
+        # A step is charged for all its page faults at once, so a slow disk can outlast the healing.
+        if (blocked := max(node.stepper.blocked_until for node in self.cluster.nodes) - self.world.now) > 0:
+            self.world.run(blocked)
 
     def _finish_workload(self) -> None:
         """Run the workload's final read. A longer run leaves more to read, such as the backlog of a queue."""

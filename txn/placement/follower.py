@@ -182,9 +182,12 @@ class RuleFollower:
         """
         versions = yield from snapshot.get_many([each.version_key for each in self._tables.values()])
         leases = yield from snapshot.scan(LEASE_PREFIX, LEASE_PREFIX + PREFIX_END)
-        if (rules, versions, leases) == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
+        # A new database changes none of these versions. Its name matters only to a copy, which has leases.
+        names = (yield from database_names(snapshot)) if leases else {}
+        inputs = (rules, versions, leases, names)
+        if inputs == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
             return True
-        names = yield from database_names(snapshot)
+        names = names or (yield from database_names(snapshot))
         unlisted = _Unlisted(leases)
         yield from visit_rows(unlisted.add_marker, snapshot, DROP_MARKER_PREFIX)
         readable = set()
@@ -203,7 +206,7 @@ class RuleFollower:
                 if not subject.table_id:
                     yield Sleep(0.0)  # A database can have many tables.
         self.unreadable = tuple(each.encoded for each in rules if each.database_id not in readable)
-        self._inputs = (rules, versions, leases)
+        self._inputs = inputs
         self._updated_at = self._router.now()
         return True
 

@@ -321,7 +321,9 @@ def test_rules_of_an_abandoned_copy_do_not_seem_to_hold_for_a_namesake(
     with monkeypatch.context() as patch, pytest.raises(GeneratorExit):
         patch.setattr(SqlCopy, "_write", die)
         regions.db.restore_copy(**source, to="shop", source=tmp_path, allow_empty=True)
+    regions.execute(fetch_rules(regions.core))  # The follower has then seen the leases.
     regions.sql(namesake)
+    assert expected <= {each.name for each in regions.execute(fetch_rules(regions.core))}
     check_rule_names_stay(regions, {"database argosy", "table argosy.orders", *expected})
 
 

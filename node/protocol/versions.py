@@ -36,7 +36,7 @@ class VersionRange(NamedTuple):
 
 # Each range starts at the highest version of the previous release. The lowest cluster version is the floor (rule UP8).
 WIRE_VERSIONS: Final = VersionRange(2, 2)
-CLUSTER_VERSIONS: Final = VersionRange(17, 18)
+CLUSTER_VERSIONS: Final = VersionRange(17, 19)
 FLOOR_RELEASE: Final = "0.8.0"  # the first release that supports the floor
 
 

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from argosy.bench.harness.postgres import SERVER_PROGRAMS
 
-LAST_RELEASE = "09d2149e"
+LAST_RELEASE = "85954f10"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"

@@ -146,7 +146,7 @@ def test_joining_node_stores_cluster_and_node_id_later(path: Path) -> None:
     directory.close()
 
 
-@pytest.mark.parametrize(("version", "advice"), [(1, "the version that created it"), (23, "a newer version")])
+@pytest.mark.parametrize(("version", "advice"), [(1, "the version that created it"), (24, "a newer version")])
 def test_unsupported_format_version_is_rejected(
     path: Path, monkeypatch: pytest.MonkeyPatch, version: int, advice: str
 ) -> None:
@@ -154,7 +154,7 @@ def test_unsupported_format_version_is_rejected(
         other.setattr(data_dir, "FORMAT_VERSION", version)
         other.setattr(data_dir, "EARLIER_FORMATS", {})
         create_data_dir(path, IDENTITY)
-    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 22"
+    supported_versions = f"{data_dir.FORMAT_VERSION_MIN} to 23"
     message = f"format version {version}, but this version of Argosy supports {supported_versions}: use {advice}"
     with pytest.raises(DirectoryError, match=message):
         open_data_dir(path)

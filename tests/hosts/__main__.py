@@ -136,8 +136,8 @@ class Hosts:
         assert (balance, server.returncode) == (90, 0), f"bob has {balance}, and the status is {server.returncode}"
 
     def _check_uwsgi(self, *options):
-        home = Path(self._python("uwsgi", "uwsgi", *requirements())).parents[1]
-        command = [home / "bin/uwsgi", "--home", home, "--module=tests.hosts.uwsgi_app", "--need-app", "--master"]
+        home = Path(self._python("uwsgi", "pyuwsgi", *requirements())).parents[1]  # It needs no shared libpython.
+        command = [home / "bin/pyuwsgi", "--module=tests.hosts.uwsgi_app", "--need-app", "--master"]
         command += ["--processes=3", "--die-on-term", "--disable-logging", "--logto", home / "log", *options]
         settings = variables() | {"USERS": str(USERS)}
         (home / "log").unlink(missing_ok=True)

@@ -2,11 +2,15 @@
 
 import shlex
 import sys
+import tomllib
+from pathlib import Path
 from typing import Any, NamedTuple
 
 from argosy.bench.harness.postgres import SERVER_PROGRAMS
 
 LAST_RELEASE = "85954f10"
+PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text())["project"]
+OLDEST_PYTHON = PROJECT["requires-python"].removeprefix(">=") + ".0"
 DIFFERENTIAL = "python -m tests.postgres_differential"
 COMPILED_BENCH = "python -m argosy.bench"
 PLAIN_BENCH = f"ARGOSY_BENCH_PLAIN=1 {COMPILED_BENCH}"
@@ -78,6 +82,10 @@ def checks(is_full: bool = False) -> list[Step]:
         return step._replace(programs=programs)
 
     apps = f"python -m tests.apps --directory {APPS}"
+    oldest = (
+        f'micromamba create --yes --quiet --prefix "$OUTPUT/python" --channel conda-forge python=={OLDEST_PYTHON} && '
+        'make test PYTHON="$OUTPUT/python/bin/python" VENV="$OUTPUT/venv" && rm -r "$OUTPUT/python" "$OUTPUT/venv"'
+    )
     chaos = "python -m tests.chaos && python -m tests.chaos --faults zones --count 2"
     # These use one core, or mostly wait. The longest come first, so that the last two end at about the same time.
     paired = [
@@ -107,6 +115,7 @@ def checks(is_full: bool = False) -> list[Step]:
     return [
         Step("test", "make test", programs=TEST_PROGRAMS),
         Step("test-extended", "make ci-extended", programs=TEST_PROGRAMS),
+        Step("test-oldest", oldest, programs=(*TEST_PROGRAMS, "micromamba")),
         sized("test-long", f"python {PYTEST} --tier long --durations 20", "-m 'not longest'", TEST_PROGRAMS),
         _test_compiled(is_full),
         *(step._replace(cores=1) for step in paired),

@@ -18,6 +18,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `cluster_info`: their records and requests.
 - `key_names`: the notation for the keys in a report.
 - `placement`: the same for placement rules.
+- `table_placement`: the tables that a placement rule covers.
 - `decorator`: the `transactional` decorator.
 - `bulk_sort`: the external sort of a bulk load whose rows are not in key order.
 - `arguments`: conversion of keys, values, scan bounds and bulk rows to bytes.

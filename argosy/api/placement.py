@@ -23,12 +23,9 @@ from argosy.ranges.placement.protocol.rules import (
 from argosy.txn.client.admin import ask_pd
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.messages import ExportedRules, ExportRules
-from argosy.txn.placement.subjects import DROPPED, SqlSubject, joined_spans, prefix_rule, sql_name
+from argosy.txn.placement.subjects import DROPPED, joined_spans, prefix_rule
 from argosy.txn.protocol.errors import BadInput, BadType, OutcomeUnknown
-lazy from argosy.sql.storage.catalog import Schema, all_tables
-lazy from argosy.sql.storage.databases import DEFAULT_DATABASE_ID, DEFAULT_NAMES, created_databases
-lazy from argosy.sql.storage.key_encoding import table_prefix
-lazy from argosy.sql.watch.lookup import parse_table_name, sql_database
+lazy from argosy.api.table_placement import find_tables
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,28 +86,19 @@ def find_data(
     if sum(each is not None for each in (prefix, etcd_prefix, mapping, database if table is None else table)) != 1:
         raise BadInput("name one prefix, etcd prefix, mapping, database or table")
     if prefix is not None:
-        return prefix_rule(core.keyspace.range_key(as_bytes(prefix)))
+        return _at_once(prefix_rule(core.keyspace.range_key(as_bytes(prefix))))
     if etcd_prefix is not None:
-        return prefix_rule(core.with_keyspace(ETCD_SPACE).keyspace.range_key(as_bytes(etcd_prefix)), "etcd prefix")
+        key = core.with_keyspace(ETCD_SPACE).keyspace.range_key(as_bytes(etcd_prefix))
+        return _at_once(prefix_rule(key, "etcd prefix"))
     if mapping is not None:
         key = core.keyspace.range_key(mapping_prefix(mapping))
-        return prefix_rule(key, "mapping", mapping.encode(errors="replace"))
-    return (yield from _find_tables(core, database, table))
+        return _at_once(prefix_rule(key, "mapping", mapping.encode(errors="replace")))
+    return find_tables(core, database, table)
 
 
-def _find_tables(core: KvDatabase, database: str | None, table: str | None) -> Coro[PlacementRule]:
-    database = DEFAULT_NAMES[0] if database is None or database in DEFAULT_NAMES else database
-    table = None if table is None else parse_table_name(table)
-    ids = {DEFAULT_NAMES[0]: DEFAULT_DATABASE_ID} | (yield from core.with_keyspace(SQL_SPACE).run(created_databases))
-    if database in ids:
-        sql = yield from sql_database(core, database)
-        if table is None:
-            prefixes = [table_prefix(each.storage_id) for each in (yield from sql.run(all_tables))]
-            return SqlSubject(ids[database]).rule(sql_name(database), prefixes)
-        name = yield from sql.run(lambda transaction: Schema().spelling(transaction, table))
-        if found := (yield from sql.run(lambda transaction: Schema().table(transaction, name))):
-            return SqlSubject(ids[database], found.id).rule(sql_name(database, name), [table_prefix(found.storage_id)])
-    return PlacementRule(b"", sql_name(database, table))
+def _at_once(rule: PlacementRule) -> Coro[PlacementRule]:
+    yield from ()
+    return rule
 
 
 def _parse_labels(text: str) -> Labels:

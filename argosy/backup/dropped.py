@@ -11,12 +11,12 @@ from typing import Final
 from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
+from argosy.sql.storage.key_notation import format_with_ids
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.drop_markers import DROP_MARKERS, is_storage
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
 from argosy.txn.requests.export import ExportResponse
 from argosy.txn.sql_catalog.owners import Owners
-lazy from argosy.sql.storage.key_notation import format_with_ids
 
 CATALOGS: Final = (SQL_CATALOG_PREFIX, SQL_SPACE + CATALOG_END)
 _MARKERS_START, _MARKERS_END = DROP_MARKERS

@@ -42,6 +42,7 @@ from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
 from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.ranges.placement.protocol.rules import PlacementRule
+from argosy.sql.storage.key_notation import format_with_ids
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete
 from argosy.txn.etcd.rows import restored_row
@@ -49,7 +50,6 @@ from argosy.txn.etcd.store import EtcdStore
 from argosy.txn.evaluation.export import Version
 from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.reclaiming import SQL_CATALOG_PREFIX
-lazy from argosy.sql.storage.key_notation import format_with_ids
 
 CHUNK_BYTES: Final = 32 << 20  # The memory of one chunk. The pipeline of writes drains after each.
 DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have system keys.

@@ -10,7 +10,6 @@ from typing import Literal, get_args
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.runtime.preload import load_sql
 from argosy.runtime.sql_workspace import system_workspace
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.databases import (
@@ -62,7 +61,6 @@ class SqlTarget:
 
     def new_engine(self, core: KvDatabase, nearest: bool, now: Callable[[], float] | None) -> SqlEngine:
         """Return an engine for this database and dialect."""
-        load_sql()
         engine: SqlEngine
         if self.dialect == "postgres":
             engine = PostgresEngine(core.router, self.database_id, nearest, now)

@@ -13,6 +13,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.parser import ast
 from argosy.sql.parser.utility.block_ast import Program
+lazy from argosy.sql.parser.pg_query.routines.blocks import parse_program
+lazy from argosy.sql.parser.pg_query.script import parse_expression, parse_query
 
 _EMBEDDED = re.compile(r"(\(\s*)?postgres\s*\(\s*'((?>[^']|'')*+)'\s*\)(?(1)\s*\))", re.IGNORECASE)
 _CALL = re.compile(r'[\w."]+\(.*\)', re.DOTALL)  # It also matches two calls with an operator between them.
@@ -52,22 +54,19 @@ def stored_dialect(text: str) -> Dialect:
 def parse_postgres_expression(source: str) -> ast.Expression:
     """Return the AST of a PostgreSQL expression. Its locations are offsets in `source`."""
     with _postgres_extra():
-        from argosy.sql.parser.pg_query.script import parse_expression
-    return parse_expression(source)
+        return parse_expression(source)
 
 
 def parse_postgres_query(source: str) -> ast.Query:
     """Return the AST of a PostgreSQL query. Its locations are offsets in `source`."""
     with _postgres_extra():
-        from argosy.sql.parser.pg_query.script import parse_query
-    return parse_query(source)
+        return parse_query(source)
 
 
 def parse_stored_program(language: str, text: str, name: str, parameters: tuple[str, ...], result: str) -> Program:
     """Return the AST of a function's body, like `parse_program`."""
     with _postgres_extra():
-        from argosy.sql.parser.pg_query.routines.blocks import parse_program
-    return parse_program(language, text, name, parameters, result)
+        return parse_program(language, text, name, parameters, result)
 
 
 @contextmanager

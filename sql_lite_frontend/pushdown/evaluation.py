@@ -13,6 +13,7 @@ from functools import lru_cache
 from itertools import compress
 from operator import itemgetter
 
+from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.state.blocks import ColumnDecoder
 from argosy.sql.base.rows import Row, Rows, Value
 from argosy.sql.base.types import Type
@@ -34,7 +35,7 @@ from argosy.sql.pushdown.program import (
 from argosy.sql.pushdown.values import STRING_TYPES, decode_arguments, encode_rows
 from argosy.sql.storage.row_decoder import compile_decoder
 from argosy.sql.storage.row_encoding import RowLayout
-from argosy.txn.protocol.programs import Declined, DecodedSlice, ProgramRun, declining
+from argosy.txn.protocol.programs import PROGRAM_LOADERS, Declined, DecodedSlice, ProgramRun, declining
 
 SLICE_COST_MAX = 131_072  # rows times their cost (sql_lite_frontend/pushdown/checker.py)
 SLICE_TEXT_BYTES_MAX = 4 << 20  # bytes times the passes over them
@@ -328,3 +329,6 @@ def _first_positions(keys: Sequence[Values], order: Sequence[Direction], count: 
         others.sort(key=column.__getitem__, reverse=direction.descending)
         positions = nulls + others if direction.nulls_first else others + nulls
     return sorted(positions[:count])
+
+
+PROGRAM_LOADERS[SQL_SPACE] = load_program

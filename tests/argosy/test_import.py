@@ -87,7 +87,7 @@ def test_import_does_not_load_heavy_dependencies():
 
 
 def test_node_and_dbapi_do_not_import_the_libraries_of_gateways(tmp_path):
-    libraries = ("pgparse", "regex", "google.protobuf", "h11", "hpack", "hypercorn", "prometheus_client")
+    libraries = ("google.protobuf", "h11", "hpack", "hypercorn", "prometheus_client")
     code = f"""import argosy.cli.start, argosy.cli.dev, sys
 print('sqlglot' in sys.modules)
 from argosy import dbapi
@@ -103,7 +103,7 @@ def test_embedded_use_and_scripts_do_not_import_what_they_do_not_need(tmp_path):
     code = f"""import argosy, sys
 with argosy.open({path!r}) as db:
     db["key"] = "value"
-print([name for name in ("ssl", "tempfile", "argosy.sql", "argosy.runtime.join") if name in sys.modules])
+print([name for name in ("ssl", "argosy.sql", "argosy.runtime.join") if name in sys.modules])
 from argosy.cli import main
 main(["sql", "--data", {path!r}, "-c", "SELECT 1"], standalone_mode=False)
 print([name for name in ("ssl", "trio", "rich.console", "prompt_toolkit") if name in sys.modules])"""

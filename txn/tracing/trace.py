@@ -1,9 +1,7 @@
 """The trace of the calls in one `with` block."""
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Self
-
-lazy from opentelemetry.trace import Tracer
+from typing import TYPE_CHECKING, Self
 
 from argosy.node.protocol.recorder import RECORDERS, Recorder, by_cause
 from argosy.ranges.routing.router import Router
@@ -11,6 +9,9 @@ from argosy.txn.tracing.recording import ClientRecorder, TracedRequest
 from argosy.txn.tracing.waterfall import draw, summarize
 lazy from argosy.txn.tracing import spans
 lazy from argosy.txn.tracing.spans import BlockSpan
+
+if TYPE_CHECKING:
+    from opentelemetry.trace import Tracer
 
 _Entry = tuple[object, ClientRecorder]  # the `run` method of a runner, and the recorder of one of its traces
 

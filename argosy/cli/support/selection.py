@@ -7,7 +7,6 @@ from typing import cast
 
 import click
 
-from argosy.api.key_names import read_notation
 from argosy.api.mapping.rows import mapping_prefix
 from argosy.api.placement import find_data
 from argosy.cli.support.admin_client import AdminSession
@@ -21,6 +20,7 @@ from argosy.txn.protocol.errors import BadInput
 from argosy.txn.protocol.key_notation import KeyNotation, parse_bytes, parse_literal, space_of
 from argosy.txn.protocol.mapping_keys import pack
 lazy from argosy.api.cluster_methods import RuleData
+lazy from argosy.api.key_names import read_notation
 lazy from argosy.sql.storage.key_notation import SqlNotation
 lazy from argosy.sql.storage.key_owners import KeyOwner, all_owners
 lazy from argosy.sql.storage.key_values import key_columns, parse_values

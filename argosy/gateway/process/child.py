@@ -17,13 +17,13 @@ from argosy.gateway.process.watchdog import HEARTBEAT_SECONDS
 from argosy.node.base.child_process import exit_with_parent
 from argosy.node.base.clock import Clock
 from argosy.node.base.containment import contained_errors
+from argosy.node.base.imports import resolve_lazy_imports
 from argosy.node.drivers.gc_tuning import GcTuner, GrowthCollector
-from argosy.runtime.preload import load_client
 
 
 async def _serve(config: GatewayConfig, heartbeats: int, log: Log) -> None:
     servers = {name: importlib.import_module(PROTOCOLS[name].module) for name in config.listeners}
-    load_client(with_postgres=True)
+    resolve_lazy_imports()
     GcTuner(Clock()).install()  # Otherwise full collections would keep visiting all that was just imported.
     collector = GrowthCollector(Clock())
     with trio.open_signal_receiver(signal.SIGTERM) as signals, open_gateway(config, log) as gateway:

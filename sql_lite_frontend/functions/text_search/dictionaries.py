@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterator
 from functools import cache, lru_cache
 from typing import NamedTuple
 
+lazy from snowballstemmer.english_stemmer import EnglishStemmer
+
 from argosy.sql.base.datatypes.text_search.configurations import CONFIGURATIONS, ENGLISH, unknown_configuration
 from argosy.sql.base.datatypes.text_search.vectors import POSITION_MAX
 from argosy.sql.base.errors import SqlError
@@ -57,13 +59,13 @@ def english_stemmer() -> Callable[[str], str]:
     refusal = SqlError("0A000", "the text search configuration english needs snowballstemmer 2.2", hint=hint)
     try:
         # The package's own factory prefers PyStemmer, which can be of any version.
-        from snowballstemmer.english_stemmer import EnglishStemmer
+        new_stemmer = EnglishStemmer
     except ImportError:
         raise refusal from None
 
     @lru_cache(CACHED_STEMS)
     def stem(word: str) -> str:
-        return str(EnglishStemmer().stemWord(word))  # An instance has state, so threads cannot share one.
+        return str(new_stemmer().stemWord(word))  # An instance has state, so threads cannot share one.
 
     if any(stem(word) != expected for word, expected in _EXPECTED_STEMS.items()):
         raise refusal

@@ -14,6 +14,7 @@ from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import OutcomeUnknown
+lazy from argosy.sql.statements.privileges.users import store_edits
 
 
 def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[bool]:
@@ -68,8 +69,6 @@ def after_commit(state: TransactionState, engine: EngineResources, cancellation:
     if engine.ended_leases:
         yield from reclaim(engine, session.progress)
     if pending.role_edits:
-        from argosy.sql.statements.privileges.users import store_edits
-
         yield from store_edits(state)
     if pending.backfill is not None:  # It can be cancelled, and the same statement resumes it.
         cancellation.is_committing = False

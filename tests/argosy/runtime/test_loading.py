@@ -1,49 +1,61 @@
-"""A node loads its code soon after the open, and no other release follows. Each program runs in a new process."""
+"""No thread imports under a driver's lock, and no other release is loaded. Each program runs in a new process."""
 
 import re
 
 import pytest
 
 import argosy
+from argosy import dbapi
 from tests.argosy.import_support import ROOT, run_python
 
-# Beside the extras, this names what only another kind of open needs.
-LOADED_LATER = re.compile(
-    r"argosy\.(sql\.|backup\.|txn\.tracing\.|api.coordination.table_watch|node.transport.tls|node.base.version|loading"
-    r"|dbapi.aio|runtime\.(aio|async_entry|handles.memory|join|legacy|offline|shared))"
-)
-# `finish_short_run` lets the node's five seconds pass, and waits until it has loaded its code.
+# The hook prints each import that begins while its thread runs the loop.
 PROLOGUE = """
-import os, sys, threading, time, argosy
-from argosy.runtime import preload
-may_load, has_loaded, load_later = threading.Event(), threading.Event(), preload.load_node_later
+import os, sys, threading, time, traceback
 
-def load_on_demand(loop):
-    steps = load_later(loop)
-    pause = next(steps)
-    while not may_load.is_set():
-        yield preload.Sleep(0.01)
-    while (step := next(steps)) != pause:
-        yield step
-    has_loaded.set()
+class Hook:
+    def find_spec(self, name, *_):
+        stack = [frame.f_code.co_qualname for frame, _ in traceback.walk_stack(sys._getframe())]
+        if {{"BlockingDriver._combine", "BlockingDriver._run_daemon", "BlockingDriver.try_read"}}.intersection(stack):
+            print(name, "is imported under the lock", *stack, file=sys.stderr)
 
-def finish_short_run():
-    may_load.set()
-    has_loaded.wait()
-
-preload.load_node_later = load_on_demand
+import argosy.node.base.imports
+sys.meta_path.insert(0, Hook())
 path = {path!r}
 db = argosy.open(path)
 db.put("key", "value")
 os.chdir("/")
 """
+SQL = "from argosy import dbapi; sql = dbapi.connect(db, autocommit=True).execute; "
+FIRST_USES = {
+    "transaction": "db.run(lambda tx: (tx.get('a', for_update=True), tx.add('n', 1))); db.delete_range('a')",
+    "count": "db.count(); db.add('n', 1); list(db.scan())",
+    "background": "db.split('m'); db.batch([('a', ''), ('z', '')]); db.put('a', '', ttl=1); watch = db.watch('a')\n"
+    "while db.get('a') is not None: next(watch)",
+    "mapping": "db.mapping('m')[1] = {'a': 2}; list(db.mapping('m').items())",
+    "recipes": "db.queue('q').put('x')\nwith db.lock('l'), db.snapshot() as snapshot: snapshot.get('a')",
+    "cluster": "db.status(); db.nodes(); db.ranges()",
+    "placement": "db.set_placement(database='argosy', replicas=1); db.set_placement(mapping='m', replicas=1)",
+    "trace": "with db.trace(keys=True) as trace: db.get('a')\nstr(trace)",
+    "backup": "db.backup(path + '-backup'); argosy.open(':memory:').restore(path + '-backup')",
+    "client": "import subprocess; subprocess.run([sys.executable, '-m', 'argosy', 'status', '--data', path])",
+    "table-watch": "db.watch_table('notes').close()",
+    "sql": SQL + "sql('CREATE TABLE t (a INT PRIMARY KEY, b TEXT)'); sql('CREATE INDEX i ON t (b)'); sql('ANALYZE'); "
+    "sql('SELECT version(), count(*), rank() OVER () FROM t JOIN t u USING (b)')",
+    "stored-postgres": SQL + "sql(\"INSERT INTO notes VALUES (1, 'Running')\"); sql('SELECT * FROM found').fetchall()",
+}
+POSTGRES_SCHEMA = (
+    "CREATE TABLE notes (id int PRIMARY KEY, body text CHECK (body ~ '^[A-Z]'))",
+    "CREATE VIEW found AS SELECT now() AT TIME ZONE 'Asia/Tokyo', to_tsvector('english', body) FROM notes",
+    "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NEW; END $$",
+    "CREATE TRIGGER keep BEFORE INSERT ON notes FOR EACH ROW EXECUTE FUNCTION keep()",
+)
 
 
 @pytest.fixture
 def run(tmp_path):
     def run_program(code):
         result = run_python("-c", PROLOGUE.format(path=str(tmp_path / "data")) + code, path=str(tmp_path))
-        assert result.stderr == ""
+        assert not result.stderr, result.stderr
         return result.stdout.split()
 
     (tmp_path / "argosy").symlink_to(ROOT / "argosy")
@@ -52,7 +64,6 @@ def run(tmp_path):
 
 def test_node_loads_every_request(run):
     code = """
-finish_short_run()
 from argosy.node.base.codec import message_tags
 from argosy.node.protocol.tags import Tag
 print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in message_tags()])"""
@@ -60,44 +71,46 @@ print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in
     assert run(code) == ["LOG_REWRITE", "DATA_DIR_CHANGE", *recovery_files.split()]
 
 
-@pytest.mark.parametrize("statement", ["pass", "import argosy.dbapi"])
-def test_only_extras_stay_unloaded(run, statement):
-    code = f"""
-{statement}
-finish_short_run()
-import pathlib, re
-for each in [module for name, module in sys.modules.items() if name.partition(".")[0] == "argosy"]:
-    source = pathlib.Path(each.__file__).read_text("utf-8") if each.__file__.endswith(".py") else ""
-    for module, name in re.findall(r"(?:  |lazy )from (argosy\\S+) import [(\\s]*(\\w*)", source):
-        if module not in sys.modules or name not in dir(sys.modules[module]):
-            print(f"{{module}}.{{name}}")
-print(*{{"pgparse", "regex", "ssl", "trio"}} & sys.modules.keys())"""
-    missing = run(code)
-    assert [each for each in missing if not LOADED_LATER.match(each)] == []
-    assert statement == "pass" or not any(
-        each.startswith(("argosy.sql.statements", "argosy.sql.optim")) for each in missing
-    )
+@pytest.mark.parametrize("feature", FIRST_USES)
+def test_first_use_imports_nothing_under_the_lock(run, tmp_path, feature):
+    connection = dbapi.connect(tmp_path / "data", dialect="postgres", autocommit=True)
+    for each in POSTGRES_SCHEMA:
+        connection.execute(each)
+    connection.close()
+    assert run(f"{FIRST_USES[feature]}\nprint('done')")[-1] == "done"
 
 
-def test_short_run_loads_neither_the_scheduler_nor_the_network_nor_recovery_nor_etcd(run):
-    unneeded = r"scheduler.policy|transport.(connection|handshake)|placement.recovery|etcd|txn.recipes|api.mapping"
+def test_database_answers_although_the_import_lock_has_leaked(run):
+    code = """
+import _imp, faulthandler
+faulthandler.dump_traceback_later(50, exit=True)
+watch = db.watch("brief")
+db.put("brief", "", ttl=1)
+_imp.acquire_lock()
+while "brief" in db:
+    next(watch)
+db.close()
+print("closed")"""
+    assert run(code) == ["closed"]
+
+
+def test_open_loads_no_feature(run):
+    unneeded = r"argosy\.(sql|backup|api\.(mapping|coordination)|txn\.tracing)|^(ssl|trio)$"
     assert [each for each in run("db.close(); print(*sys.modules)") if re.search(unneeded, each)] == []
 
 
-def test_short_run_whose_files_are_replaced_says_so_and_loses_nothing(run, tmp_path):
+def test_first_use_after_a_replacement_says_so_and_the_database_goes_on(run, tmp_path):
     code = """
-import logging
-logging.disable()
 os.unlink(argosy.__path__[0])
-for call in lambda: db.count(), lambda: (finish_short_run(), db.put("late", "")):
-    try:
-        call()
-    except (ImportError, argosy.ArgosyError) as error:
-        print(str(error).endswith("restart this program"))
+try:
+    db.mapping("mapping")
+except ImportError as error:
+    print(str(error).endswith("restart this program"))
+db.put("late", "")
 os._exit(sys.stdout.flush() or 0)"""
-    assert run(code) == ["True", "True"]
+    assert run(code) == ["True"]
     with argosy.open(tmp_path / "data") as db:
-        assert list(db.scan()) == [(b"key", b"value")]
+        assert list(db.scan()) == [(b"key", b"value"), (b"late", b"")]
 
 
 def test_module_that_a_patch_has_dropped_is_not_loaded_twice(run):
@@ -116,7 +129,7 @@ def test_program_survives_a_removal_or_an_upgrade(run, change):
     code = f"""
 import logging
 logging.basicConfig(stream=sys.stdout)
-finish_short_run()
+db.lock("lock"), db.mapping("mapping"), db.watch("brief").close(), db.batch([])
 marker = argosy.node.base.imports.__file__
 os.unlink(argosy.__path__[0])
 {change}
@@ -169,32 +182,13 @@ def test_node_is_loaded_although_all_imports_are_lazy(tmp_path):
     code = """
 import os, sys, argosy
 db = argosy.open(sys.argv[1])
-argosy.runtime.preload.load_node()
+db.add("n", 0)
 argosy.node.base.imports.is_package_replaced = lambda: True
 db.run(lambda tx: tx.put("b", "1"))
 print(db.add("n", 1), sys.get_lazy_imports(), flush=True)
 os._exit(0)"""
     for count in 1, 2:
         assert run_python("-X", "lazy_imports=all", "-c", code, str(tmp_path)).stdout == f"{count} all\n"
-
-
-def test_close_that_interrupts_an_import_does_not_wait_for_the_nodes_import(run):
-    code = """
-import faulthandler, signal
-faulthandler.dump_traceback_later(20, exit=True)
-signal.signal(signal.SIGTERM, lambda *_: db.close())
-
-class Finder:
-    def find_spec(self, name, *_):
-        if name == "wave":
-            may_load.set()
-            has_loaded.wait(0.5)  # Meanwhile the node begins to wait for the import lock, which this thread holds.
-            signal.raise_signal(signal.SIGTERM)
-
-sys.meta_path.insert(0, Finder())
-import wave
-print("imported")"""
-    assert run(code) == ["imported"]
 
 
 def test_finalizer_at_exit_can_name_the_exceptions(run):
@@ -216,15 +210,16 @@ import sys, argosy
 node = argosy.open(sys.argv[1], listen="127.0.0.1:0")
 address = node.nodes()[0].address
 client = argosy.connect(address)
-from argosy import dbapi
 def set_replaced(is_replaced):
     argosy.node.base.imports._LOADED_INSTALLATION += 1 if is_replaced else -1
 set_replaced(True)
 argosy.connect(address).close()
 set_replaced(False)
+from argosy import dbapi
 connection = dbapi.connect(client)
+connection.execute("SELECT 1")
 set_replaced(True)
 connection.execute("CREATE TABLE t (a INT PRIMARY KEY)")
 print(connection.execute("SELECT count(*) FROM t").fetchall())"""
     result = run_python("-c", code, str(tmp_path))
-    assert (result.stdout, result.stderr) == ("[(0,)]\n", "")
+    assert (result.stdout, result.stderr) == ("[(0,)]\n", ""), result.stderr

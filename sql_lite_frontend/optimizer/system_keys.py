@@ -90,7 +90,11 @@ def add_system_keys(root: plan.Node) -> plan.Node:
         min(waiting, key=_Input.best_rank).finish()
 
     def rebuild(node: plan.Node) -> plan.Node:
-        return inputs[id(node)].scan if id(node) in inputs else map_children(node, rebuild)
+        new = inputs[id(node)].scan if id(node) in inputs else map_children(node, rebuild)
+        if isinstance(node, plan.Join) and isinstance(new, plan.Join) and node.shares_right:
+            # A key source can make the right side depend on the outer row.
+            return replace(new, shares_right=plan.parameters_in(new.right) <= plan.parameters_in(node.right))
+        return new
 
     return rebuild(root)
 

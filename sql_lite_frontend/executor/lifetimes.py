@@ -36,7 +36,7 @@ class StatementState(FastStruct):
     commands: list[RunningCommand] = field(default_factory=list)  # those that write or call code, outermost first
     kept_reads: tuple[bytes, ...] = ()  # the prefixes under which reads are dependencies, even under READ COMMITTED
     rewritten_tables: tuple[int, ...] = ()  # the ids of the tables that stored functions are converting
-    depth: int = 0  # the number of running functions
+    calls: tuple[object, ...] = ()  # the running functions and DO blocks, the innermost first
     trigger_depth: int = 0  # the number of triggers among them
     session_functions: Callable[..., Value] | None = None
     stack: Stack | None = None  # the one on which `session_functions` wait

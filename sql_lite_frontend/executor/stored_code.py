@@ -29,7 +29,7 @@ class Firing(NamedTuple):
 def require_detached(state: TransactionState) -> None:
     """Raise Restart if an open cursor could see what the functions of the client's statement write."""
     results = state.session.results
-    if results is not None and not (state.scope.autocommit or state.statement.depth) and results.has_attached():
+    if results is not None and not (state.scope.autocommit or state.statement.calls) and results.has_attached():
         raise Restart(OpenCursors(results))
 
 

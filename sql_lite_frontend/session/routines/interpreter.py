@@ -12,6 +12,7 @@ from argosy.sql.base.datatypes.user_types import composite_of, domain_of, record
 from argosy.sql.base.errors import SqlError, shown
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.conditions import CONDITIONS
+from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
 from argosy.sql.base.system.qualified import bare_name, schema_of
 from argosy.sql.base.types import TypeInfo
 from argosy.sql.base.wording import reworded
@@ -21,10 +22,11 @@ from argosy.sql.expression.nodes import Constant, Operation
 from argosy.sql.parser.utility import block_ast as pl
 from argosy.sql.parser.utility.block_ast import Body, Target
 from argosy.sql.planner.binding.coercion import to_result
+from argosy.sql.planner.routines.functions import Function
 from argosy.sql.session.routines.evaluation import TEXT, UNASSIGNED, Evaluator, info_of
 from argosy.sql.session.routines.nesting import LoopQuery, Output
 
-BOOL, INT4, INT8 = (named_type(each).info for each in ("bool", "int4", "int8"))
+BOOL, INT4, INT8, OID = (named_type(each).info for each in ("bool", "int4", "int8", "oid"))
 Leaving = pl.Jump | pl.Return | None
 
 MESSAGE_CHARS_MAX = 16_384
@@ -214,8 +216,14 @@ class Interpreter(Evaluator):
             self.values[self.program.found] = output.row_count > 0
 
     def _diagnostics(self, step: pl.Diagnostics) -> Coro[None]:
+        calls = self.state.statement.calls
         for target, item in step.items:
-            if item == "row_count" or self._handled is None:
+            if item == "pg_context":
+                yield from self.store(target, "\n".join(map(context_line, calls)), TEXT)
+            elif item == "pg_routine_oid":
+                oid = FIRST_OBJECT_OID + calls[0].routine.id if isinstance(calls[0], Function) else 0
+                yield from self.store(target, oid, OID)
+            elif item == "row_count" or self._handled is None:
                 yield from self.store(target, self._row_count, INT8)
             else:
                 yield from self.store(target, _diagnostic(self._handled, item), TEXT)
@@ -318,6 +326,11 @@ def _is_caught(error: SqlError, states: Sequence[str]) -> bool:
     state = error.postgres_wording[0]
     matches = any(state.startswith(each) and (each or state not in _NOT_AMONG_OTHERS) for each in states)
     return matches and not error.state.startswith(_UNCAUGHT_STATES)
+
+
+def context_line(place: object) -> str:
+    """Return the line for a function or a DO block in the context of an error, and in PG_CONTEXT."""
+    return f"function {place}" if isinstance(place, Function) else str(place)
 
 
 def _diagnostic(error: SqlError, item: str) -> str:

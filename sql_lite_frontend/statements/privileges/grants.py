@@ -1,6 +1,6 @@
 """GRANT, REVOKE and ALTER DEFAULT PRIVILEGES."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -32,8 +32,12 @@ def grant(context: SchemaContext, statement: privileges.Grant) -> Coro[None]:
     state = context.state
     if statement.is_grant and statement.kind == "schema":
         statement = yield from _applicable(context, statement)
-        if not statement.grantees:
-            return
+    else:
+        statement = yield from _for_known_roles(state, statement)
+    if not statement.grantees:
+        if statement.kind != "database":
+            yield from _targets(context, statement)
+        return
     yield from users.fetch_users(state)
     access = yield from read_access(state)
     if statement.kind == "database":
@@ -59,9 +63,15 @@ def _applicable(context: SchemaContext, statement: privileges.Grant) -> Coro[pri
         context.state.session.warn("no privileges were granted, because a schema has only USAGE and CREATE", "01007")
         return replace(statement, grantees=())
     builtin = [DATABASE_OWNER_NAME] if statement.grant_option else [DATABASE_OWNER_NAME, PUBLIC]
+    return (yield from _for_known_roles(context.state, statement, builtin, tolerates_unknown=True))
+
+
+def _for_known_roles(
+    state: TransactionState, statement: privileges.Grant, builtin: Sequence[str] = (), tolerates_unknown: bool = False
+) -> Coro[privileges.Grant]:
     grantees = []
     for each in statement.grantees:
-        if (yield from users.can_apply(context.state, each, builtin)):
+        if (yield from users.can_apply(state, each, builtin, tolerates_unknown)):
             grantees.append(each)
     return replace(statement, grantees=tuple(grantees))
 
@@ -140,6 +150,9 @@ def alter_default_privileges(context: SchemaContext, statement: privileges.Alter
     """Execute ALTER DEFAULT PRIVILEGES. Raises SqlError."""
     state = context.state
     kind = statement.action.kind
+    statement = replace(statement, action=(yield from _for_known_roles(state, statement.action)))
+    if not statement.action.grantees:
+        return
     yield from users.fetch_users(state)
     access = yield from read_access(state)
     if access.database is UNMANAGED_DATABASE:

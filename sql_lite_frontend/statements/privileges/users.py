@@ -18,6 +18,12 @@ from argosy.txn.access import privileges as p
 from argosy.txn.protocol.errors import ArgosyError, BadInput
 
 _ROLE_ID_BYTES: Final = 7
+# PostgreSQL's predefined roles, which cannot hold privileges on objects here.
+_PREDEFINED_ROLES: Final = (
+    "pg_checkpoint", "pg_create_subscription", "pg_execute_server_program", "pg_maintain", "pg_monitor",
+    "pg_read_all_data", "pg_read_all_settings", "pg_read_all_stats", "pg_read_server_files", "pg_signal_backend",
+    "pg_stat_scan_tables", "pg_use_reserved_connections", "pg_write_all_data", "pg_write_server_files",
+)  # fmt: skip
 
 
 def fetch_users(state: TransactionState) -> Coro[None]:
@@ -26,10 +32,16 @@ def fetch_users(state: TransactionState) -> Coro[None]:
     state.session.rules = yield from editing.read_rules(database.router, database.timeout)
 
 
-def can_apply(state: TransactionState, name: str, builtin: Collection[str] = ()) -> Coro[bool]:
-    """Return whether a statement that tolerates an unknown role can take effect for a role. If not, warn of that."""
+def can_apply(
+    state: TransactionState, name: str, builtin: Collection[str] = (), tolerates_unknown: bool = True
+) -> Coro[bool]:
+    """Return False, with a warning, if a statement should skip a predefined or an unknown role."""
+    if not tolerates_unknown and name not in _PREDEFINED_ROLES:
+        return True
     yield from fetch_users(state)
-    if name in ("", own_name(state)) or name in builtin or is_limited(state) or rules_of(state).find(name):
+    if name in ("", own_name(state)) or name in builtin or rules_of(state).find(name):
+        return True
+    if name not in _PREDEFINED_ROLES and is_limited(state):
         return True
     state.session.warn(f'no owner or privilege was changed, because role "{name}" does not exist')
     return False

@@ -373,7 +373,7 @@ def _diagnostics_step(reader: Reader, in_handler: bool) -> Diagnostics:
     found = []
     for each in items(reader.until()):
         item = reader.source(each[-1:]).lower()
-        if item not in (STACKED_ITEMS if is_stacked else ("row_count",)):
+        if item not in ("pg_context", *(STACKED_ITEMS if is_stacked else ("row_count", "pg_routine_oid"))):
             raise unsupported(f"{item[:40].upper()} in GET {'STACKED' if is_stacked else 'CURRENT'} DIAGNOSTICS")
         found.append((reader.target(each[: find(each, ":", "=")]), item))
     return Diagnostics(tuple(found))

@@ -24,7 +24,7 @@ from argosy.sql.planner.domains import within_domains
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.planner.stored.kept_results import unless_unchanged
-from argosy.sql.planner.stored.moments import with_offsets
+from argosy.sql.planner.stored.moments import for_all_sessions
 from argosy.sql.storage.catalog import Check, Table
 from argosy.sql.storage.index_entries import format_key, tuple_getter
 
@@ -49,7 +49,7 @@ def add_check(table: Table, definition: ast.CheckDef, zone: tzinfo = UTC) -> Tab
             raise SqlError("42710", f"constraint {name} already exists on table {table.name}", definition.location)
         name = table.constraint_name(positions, "check", count)
         count += 1
-    return replace(table, checks=(*table.checks, Check(name, with_offsets(definition.text, condition, zone))))
+    return replace(table, checks=(*table.checks, Check(name, for_all_sessions(definition.text, condition, zone))))
 
 
 def plan_checks(table: Table, changed: Container[int] | None = None) -> plan.CheckConstraints | None:

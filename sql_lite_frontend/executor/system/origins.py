@@ -2,14 +2,14 @@
 
 from dataclasses import replace
 
-from argosy.sql.base.datatypes.builtin.fractions import precision_of
+from argosy.sql.base.datatypes.builtin.fractions import Numeric
 from argosy.sql.base.datatypes.definition import DataType
 from argosy.sql.base.datatypes.pg_types import type_modifier
 from argosy.sql.base.system.named_oid import FIRST_OBJECT_OID
-from argosy.sql.base.types import TypeInfo
+from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.executor.builder import compile_plan
 from argosy.sql.executor.executable import Executable
-from argosy.sql.expression.nodes import Expression, Field, Operation
+from argosy.sql.expression.nodes import Constant, Expression, Field, Operation
 from argosy.sql.planner import plan
 from argosy.sql.storage.descriptors import Table
 
@@ -40,19 +40,35 @@ def compile_with_origins(prepared: plan.PreparedPlan) -> Executable:
         outputs, sources = root.fields, _sources(root)
     types = TypesWithOrigins(compiled.column_types)
     types.origins = tuple(_origin(each, sources) for each in outputs)
-    types.precisions = _precisions(outputs, sources)
+    types.precisions = _precisions(outputs, root)
     types.modifiers = tuple(map(type_modifier, types))
     return replace(compiled, column_types=types)
 
 
 def numeric_precisions(root: plan.Node) -> list[DataType | None]:
-    """Return the type of the NUMERIC(p, s) column that each output of a query passes on, or None."""
-    return _precisions(root.fields, _sources(root))
+    """Return the NUMERIC(p, s) of the column or the cast that each output of a query passes on, or None."""
+    return _precisions(root.fields, root)
 
 
-def _precisions(outputs: tuple[Expression, ...], sources: Sources) -> list[DataType | None]:
-    found = (sources.get(each) if isinstance(each, Field) else None for each in outputs)
-    return [None if each is None else precision_of(each[0].columns[each[1]]) for each in found]
+def _precisions(outputs: tuple[Expression, ...], root: plan.Root) -> list[DataType | None]:
+    known: dict[Expression, DataType | None] = {}
+
+    def find(value: Expression) -> DataType | None:
+        if isinstance(value, Field):
+            return known.get(value, value.precision)
+        if isinstance(value, Operation) and isinstance(value.variant, Numeric):
+            return value.variant
+        return value.precision if isinstance(value, Constant) else None
+
+    has_numeric = any(Type.NUMERIC in (each.type, each.type.element) for each in outputs)
+    for node in reversed(list(plan.walk(root))) if has_numeric else ():
+        if isinstance(node, (plan.Project, plan.GroupBy)):
+            inputs = node.expressions if isinstance(node, plan.Project) else node.keys
+            known |= dict(zip(node.fields, map(find, inputs), strict=False))
+        elif isinstance(node, plan.SetOperation):
+            for field, left, right in zip(node.fields, node.left.fields, node.right.fields, strict=False):
+                known[field] = find(left) if find(left) == find(right) else None
+    return list(map(find, outputs))
 
 
 def _sources(root: plan.Node) -> Sources:

@@ -50,6 +50,7 @@ class DialectRules(ABC):
     alters_any_relation = False  # ALTER TABLE can rename an index, a sequence or a view.
     alters_in_passes = False  # The actions of ALTER TABLE run by kind, not in the written order.
     cascades_despite_other_keys = False  # CASCADE drops a foreign key even if another unique index could serve it.
+    protects_constraint_indexes = False  # DROP INDEX refuses the index of a constraint.
     drops_shared_constraints = False  # DROP COLUMN needs no CASCADE for a constraint that has other columns too.
     retypes_by_assignment = False  # Changing a column's type converts as an assignment does, in the session's zone.
 

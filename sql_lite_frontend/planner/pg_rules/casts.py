@@ -129,7 +129,7 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
         return coerce(value, target, Mode.EXPLICIT, site)
     if ordered := ordered_conversion(Constant(text, Type.TEXT), target):
         if isinstance(text, ClockWord):
-            text.ordered_type = target
+            text.session_type = target
         return _convert(Constant(text, Type.TEXT), ordered, target, site)
     conversion = from_string(target)
     assert conversion.function is not None, "reading text needs a function"
@@ -140,6 +140,8 @@ def _from_literal(text: str, target: TypeInfo, site: Site) -> Expression:
     if conversion.zoned and (
         target.type is not Type.TIMESTAMPTZ or dates.read_moment("timestamptz", text).tzinfo is None
     ):
+        if isinstance(text, ClockWord):
+            text.session_type = target
         return _convert(Constant(text, Type.TEXT), conversion, target, site)
     return Constant(parsed, target.type, target.declared)
 
@@ -259,7 +261,10 @@ def coerce_to_declared(value: Expression, column: Typed, mode: Mode, site: Site)
         return within_domains(value, column)
     fit = partial(fit_precision, numeric.digits, numeric.scale)
     name = f"fit_{numeric.digits}_{numeric.scale}"
-    return _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
+    fitted = _apply(name, over_elements(fit) if column.type.element else fit, (value,), target)
+    if isinstance(fitted, Operation):
+        return replace(fitted, variant=numeric)
+    return replace(fitted, precision=numeric) if isinstance(fitted, Constant) else fitted
 
 
 def implicit(value: Expression, kind: PgType, site: Site) -> Expression:

@@ -70,7 +70,7 @@ class PostgresRules(DialectRules):
     allows_null_default = alters_any_relation = drops_shared_constraints = retypes_by_assignment = True
     alters_in_passes = True
     allows_no_columns = True
-    cascades_despite_other_keys = True
+    cascades_despite_other_keys = protects_constraint_indexes = True
     plan_table_function = staticmethod(plan_function_item)
     comparable = staticmethod(operators.comparable)
     in_sort_order = staticmethod(in_sort_order)

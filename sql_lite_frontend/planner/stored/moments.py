@@ -5,15 +5,18 @@ text is bound again by other sessions, so the offset is written into it. So is a
 """
 
 from collections.abc import Iterator
-from datetime import tzinfo
+from datetime import timedelta, tzinfo
 
+from argosy.sql.base.errors import SqlError
+from argosy.sql.base.interval import Interval
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.text_formats.dates import OrderedZone
 from argosy.sql.base.types import Type, Typed
 from argosy.sql.expression import nodes
 from argosy.sql.expression.nodes import Constant, Expression, Operation
-from argosy.sql.parser.stored import embed_postgres, postgres_source
+from argosy.sql.parser.stored import as_written, embed_postgres, postgres_source
 lazy from argosy.sql.base.datatypes.pg_types import data_type
+lazy from argosy.sql.base.datatypes.user_types import depends_on_zone
 lazy from argosy.sql.parser.pg_query.schema.tokens import tokens_of
 lazy from argosy.sql.planner.pg_rules.date_order import has_dates
 
@@ -52,6 +55,28 @@ def _zoned_literal(value: Expression) -> str | None:
     return None
 
 
-def with_date_order(text: str, bound: Expression, zone: tzinfo) -> str:
-    """Return `with_offsets` for an index or a generated column, which would read every date in the order MDY."""
-    return with_offsets(text, bound, zone) if isinstance(zone, OrderedZone) else text
+def for_all_sessions(text: str, bound: Expression, zone: tzinfo) -> str:
+    """Return `with_offsets` for a CHECK, an index or a generated column, which computes in UTC.
+
+    Raises 42P17 if the defining session has another zone, in which the expression could have another value.
+    """
+    if postgres_source(text) and not _is_utc(zone) and any(map(_depends_on_zone, _parts(bound))):
+        message = f"{as_written(text)[:200]} depends on the session's time zone, but would be computed in UTC"
+        hint = "name the zone, as in x AT TIME ZONE 'Europe/Paris', or define it after SET TimeZone = 'UTC'"
+        raise SqlError("42P17", message, hint=hint)
+    return with_offsets(text, bound, zone)
+
+
+def _is_utc(zone: tzinfo) -> bool:
+    return (zone.zone if isinstance(zone, OrderedZone) else zone).utcoffset(None) == timedelta()
+
+
+def _depends_on_zone(value: Expression) -> bool:
+    """Return whether an operation takes the zone, other than to read a literal, find an epoch or add a fixed time."""
+    match value:
+        case Operation(arguments=(Constant(tzinfo()), *operands)) if not _zoned_literal(value):
+            constants = [each.value for each in operands if isinstance(each, Constant)]
+            if any(each == "epoch" or (isinstance(each, Interval) and not any(each.parts[:2])) for each in constants):
+                return False
+            return any(map(depends_on_zone, (value, *operands)))
+    return False

@@ -30,7 +30,7 @@ from argosy.sql.planner.select import plan_query
 from argosy.sql.planner.stored.defaults import name_in_public, nextval_sequence, nextval_text
 from argosy.sql.planner.stored.enums import resolve_default
 from argosy.sql.planner.stored.expressions import parse_stored_expression, row_binder
-from argosy.sql.planner.stored.moments import with_date_order, with_offsets
+from argosy.sql.planner.stored.moments import for_all_sessions, with_offsets
 from argosy.sql.planner.stored.paths import find_uses, uses_in
 from argosy.sql.planner.subquery import ClauseBinder
 from argosy.sql.statements.definition.sequences import create_owned_sequence
@@ -168,6 +168,6 @@ def with_generated_columns(table: Table, definitions: Sequence[ast.ColumnDef], z
                 if field.position >= position and table.columns[field.position].generated:
                     message = f"generated column {each.name} cannot use {field.name}, which is not computed before it"
                     raise SqlError("42P16", message, each.location)
-            generated = with_date_order(columns[position].generated, value, zone)
+            generated = for_all_sessions(columns[position].generated, value, zone)
             columns[position] = replace(columns[position], generated=generated)
     return replace(table, columns=tuple(columns))

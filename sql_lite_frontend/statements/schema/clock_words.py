@@ -1,4 +1,4 @@
-"""The literals such as 'now', 'today' and '1/2/2030' in a definition, which PostgreSQL evaluates only once."""
+"""The literals such as 'now', '1/2/2030' and '2030-01-02 10:00' in a definition, which PostgreSQL reads only once."""
 
 import re
 from dataclasses import replace
@@ -15,7 +15,7 @@ from argosy.sql.statements.schema.source_text import replace_whole_names
 
 __dir__ = hide_date_classes(globals())
 
-_ORDERED_DATE = re.compile(r"\b[0-9]{1,2}([-/.])[0-9]{1,2}\1[0-9]")  # DateStyle decides on its order.
+_MAY_BE_DATE = re.compile(r"[0-9]{4}|[0-9][^0-9]+[0-9]")
 
 
 def with_clock_words[T](tree: T) -> T | None:
@@ -25,7 +25,7 @@ def with_clock_words[T](tree: T) -> T | None:
         if not isinstance(node, ast.Constant) or node.type is not Type.UNKNOWN:
             return None
         is_word = str(node.value).strip().lower() in ("now", *RELATIVE_DAYS)
-        return replace(node, value=ClockWord(node.value)) if is_word or _ORDERED_DATE.search(str(node.value)) else None
+        return replace(node, value=ClockWord(node.value)) if is_word or _MAY_BE_DATE.search(str(node.value)) else None
 
     marked = rewrite(tree, mark)
     return None if marked is tree else marked
@@ -36,8 +36,8 @@ def with_fixed_clock(text: str, bound_tree: object, environment: Environment) ->
     now = datetime.fromtimestamp(environment.transaction_time, environment.zone)
     literals = {}
     for each in find_nodes(bound_tree, ast.Constant):
-        if isinstance(each.value, ClockWord) and each.value.ordered_type:
-            literals[each.location] = standard_literal(str(each.value), each.value.ordered_type, environment.zone)
+        if isinstance(each.value, ClockWord) and each.value.session_type:
+            literals[each.location] = standard_literal(str(each.value), each.value.session_type, environment.zone)
         elif isinstance(each.value, ClockWord) and each.value.is_time:
             days = RELATIVE_DAYS.get(each.value.strip().lower())
             literals[each.location] = f"'{now if days is None else now.date() + timedelta(days)}'"

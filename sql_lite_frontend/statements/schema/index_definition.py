@@ -16,7 +16,7 @@ from argosy.sql.parser.schema.changes import CreateIndex
 from argosy.sql.planner.binding.coercion import to_client_type
 from argosy.sql.planner.plan import table_fields
 from argosy.sql.planner.stored.expressions import row_binder
-from argosy.sql.planner.stored.moments import with_date_order
+from argosy.sql.planner.stored.moments import for_all_sessions
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import column_names, without_qualifiers
 from argosy.sql.statements.table import column_positions
@@ -49,12 +49,12 @@ def describe_index(table: Table, statement: CreateIndex, zone: tzinfo) -> Index:
         if kind is Type.NULL or is_quoted_name:
             raise SqlError("42P17", "an indexed expression must use a column of the table", value.location)
         columns.append(FIRST_EXPRESSION + len(expressions))
-        expressions.append(IndexExpression(with_date_order(without_qualifiers(value.text), bound, zone), kind))
+        expressions.append(IndexExpression(for_all_sessions(without_qualifiers(value.text), bound, zone), kind))
     predicate = ""
     if statement.predicate is not None:
         bound = binder.bind_condition(statement.predicate.node)
         _refuse_text_order(bound, statement, statement.predicate.location)
-        predicate = with_date_order(without_qualifiers(statement.predicate.text), bound, zone)
+        predicate = for_all_sessions(without_qualifiers(statement.predicate.text), bound, zone)
     used = column_names(predicate).union(*(column_names(each.text) for each in expressions))
     included = column_positions(names, statement.included, label)
     return Index(

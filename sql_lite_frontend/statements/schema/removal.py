@@ -95,7 +95,11 @@ def without_foreign_key(table: Table, key: ForeignKey) -> Table:
 def _drop_named_index(context: SchemaContext, name: ast.TableName, statement: Drop) -> Coro[None]:
     found = yield from context.schema.index(context.transaction, name.name)
     if found is not None:
-        yield from drop_index(context, *found, statement.cascade, name.location)
+        table, index = found
+        if context.rules.protects_constraint_indexes and (index.constraint or index.exclusion):
+            message = f"cannot drop index {index.name} because a constraint on table {table.name} requires it"
+            raise SqlError("2BP01", message, name.location, "use ALTER TABLE ... DROP CONSTRAINT instead")
+        yield from drop_index(context, table, index, statement.cascade, name.location)
     elif not statement.if_exists:
         hint = "use DROP INDEX IF EXISTS to ignore a missing index"
         raise SqlError("42704", f"index {name.name} does not exist", name.location, hint)

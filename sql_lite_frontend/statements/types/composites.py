@@ -21,7 +21,7 @@ from argosy.sql.base.types import Type, TypeInfo
 from argosy.sql.parser import ast
 from argosy.sql.parser.schema.enums_and_extensions import CreateType
 from argosy.sql.planner.domains import bind_domain_check
-from argosy.sql.planner.stored.moments import with_offsets
+from argosy.sql.planner.stored.moments import for_all_sessions
 from argosy.sql.statements.definition.columns import with_default
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.types.enums import put_type, require_unused_type
@@ -75,6 +75,6 @@ def _domain(context: SchemaContext, statement: CreateType, type_id: int, name: s
         if wanted in checks:
             raise SqlError("42710", f'constraint "{wanted}" for domain "{name}" already exists')
         generated = (f"{bare_name(name)}_check{number or ''}" for number in count())
-        text = with_offsets(text, bind_domain_check(domain, text)[1], context.state.session.settings.zone)
+        text = for_all_sessions(text, bind_domain_check(domain, text)[1], context.state.session.settings.zone)
         checks[wanted or next(each for each in generated if each not in checks)] = text
     return replace(domain, checks=tuple(checks.items()))

@@ -127,12 +127,6 @@ def test_actions_that_fit_only_the_written_order_run_in_it(pg, actions, row):
     assert pg("TABLE t") == [row]
 
 
-def test_drop_index_takes_its_constraint_along(pg):
-    pg("CREATE TABLE t (a int CONSTRAINT one UNIQUE); DROP INDEX one")
-    assert pg("SELECT conname FROM pg_constraint WHERE conrelid = 't'::regclass") == []
-    assert pg("INSERT INTO t VALUES (1), (1)") == "INSERT 0 2"
-
-
 def test_a_read_only_transaction_can_copy_into_a_temporary_table(pg):
     pg("CREATE TEMP TABLE scratch (n int)")
     assert pg.answers("BEGIN READ ONLY; COPY scratch FROM STDIN", [b"1\n"])[-1].tag == "COPY 1"

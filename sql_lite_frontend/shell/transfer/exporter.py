@@ -4,9 +4,10 @@ The rows go to a temporary file in the same directory, which is renamed when it 
 never appears under the target name, and an existing file survives any failure.
 """
 
+import json
 import os
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -18,13 +19,14 @@ from argosy.node.base.files import exists, sync_file
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.rows import Row, Rows, Value
-from argosy.sql.base.types import JSON_TYPES
+from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.parser import ast
 from argosy.sql.session.result import Result
 from argosy.sql.shell.console.arguments import NAME_PATTERN, parse_table_name, split_word
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import Formatter, format_csv, format_json_lines, format_markdown, format_row_count
 from argosy.sql.shell.console.progress import progress_bar
+from argosy.sql.shell.transfer.columns.profile import is_json_text, untyped_value
 from argosy.sql.shell.transfer.context import TransferContext
 from argosy.sql.shell.transfer.formula_guard import FormulaGuard, refuse_formulas
 
@@ -65,16 +67,46 @@ def export_rows(context: TransferContext, argument: str) -> None:
         raise ShellError(f"{path} is {'a directory' if path.is_dir() else 'not a regular file'}")
     if path.exists() and "OVERWRITE" not in options:
         raise ShellError(f"{path} already exists", f"to replace it, run .export OVERWRITE {argument[:60]}")
-    result = context.run(context.session.execute(_query_text(context, source)))
+    query = _query_text(context, source)
+    result = context.run(context.session.execute(query))
     if duplicates := [each for each in result.columns if result.columns.count(each) > 1]:
         raise ShellError(f"two columns are named {duplicates[0]}", "give them different names with SELECT … AS …")
     if is_nested:
         nested = {position for position, each in enumerate(result.column_types) if each.type in JSON_TYPES}
         formatter = partial(format_json_lines, nested=nested)
+    if query != source and "EXACT" not in options and (is_nested or path.suffix.lower() in SPREADSHEET_SUFFIXES):
+        formatter = partial(_refusing_changes, formatter, JSON_TYPES if is_nested else (Type.ANY,), result)
     with atomic_write(path) as output:
         count = _write(context, output, formatter, result, check_row)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")
     context.screen.write_error(guard.message())
+
+
+def _refusing_changes(
+    formatter: Formatter, types: Container[Type], result: Result, names: Sequence[str], batches: Iterator[Rows], _: bool
+) -> Iterator[str]:
+    """Format a table. Raises `ShellError` if `.import` would read a value of one of the `types` as another one."""
+    positions = [position for position, each in enumerate(result.column_types) if each.type in types]
+    only_json_text: dict[int, bool] = {}
+
+    def refusal(position: int, problem: str) -> ShellError:
+        hint = "export a .jsonl file without NESTED, or add EXACT before the file to write it anyway"
+        return ShellError(f"column {names[position]} has {problem}", hint)
+
+    def checked(rows: Rows) -> Rows:
+        for position, value in ((at, row[at]) for at in positions for row in rows if isinstance(row[at], str)):
+            if Type.ANY in types:
+                if untyped_value(value) != value:
+                    raise refusal(position, f"the text {value}, which .import would read as a number")
+            elif value.strip() == "null":
+                raise refusal(position, "a JSON null, which .import would read as NULL")
+            elif only_json_text.get(position, True):
+                only_json_text[position] = value.lstrip().startswith('"') and is_json_text(json.loads(value))
+        return rows
+
+    yield from formatter(names, map(checked, batches), False)
+    for position in filter(only_json_text.get, only_json_text):
+        raise refusal(position, "only strings that hold JSON, which .import would read as that JSON")
 
 
 def _row_check(path: Path, options: Sequence[str], guard: FormulaGuard) -> RowCheck:

@@ -14,7 +14,7 @@ from argosy.node.base.records import Record
 from argosy.node.base.terminal import escape_control_chars
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.limits import COLUMNS_MAX
-from argosy.sql.base.types import Type
+from argosy.sql.base.types import JSON_TYPES, Type
 from argosy.sql.shell.console.errors import ShellError
 from argosy.sql.shell.console.formats import format_row_count
 from argosy.sql.shell.console.progress import progress_bar
@@ -75,8 +75,15 @@ def _import_file(context: TransferContext, path: Path, table_name: str, options:
     if table is not None:
         _check_options(table, options)
     source, reader, scan = _scan_file(context, path, options, table)
+    if not reader.fields:
+        context.screen.write_error(escape_control_chars(f"{path.name}: no records.") + "\n")
+        return
     columns = _file_columns(path, reader, scan, options, table)
     findings = [*_describe_formats(columns), *_settle_empty_rows(reader, scan, columns, options, table)]
+    documents = [each for each in columns if reader.typed and each.profile.declared in JSON_TYPES]
+    nested = {each.name for each in documents if (each.profile.is_nested if options.nested is None else options.nested)}
+    if options.nested is None and (texts := [each.name for each in documents if each.name not in nested]):
+        findings.append(f"strings read as JSON text ({', '.join(texts)}; see NESTED)")
     summary = ", ".join([*source.describe(), *findings, *reader.describe()])
     context.screen.write_error(escape_control_chars(f"{path.name}: {summary}.") + "\n")
     if table is None:
@@ -86,7 +93,8 @@ def _import_file(context: TransferContext, path: Path, table_name: str, options:
         table = _create_table(context, table_name, columns, options.primary_key, inferred)
     by_name = {each.name: each for each in table.writable_columns}
     converters = [
-        ColumnConverter(each.position, by_name[each.name], each.format, reader.typed, options.null) for each in columns
+        ColumnConverter(each.position, by_name[each.name], each.format, reader.typed, options.null, each.name in nested)
+        for each in columns
     ]
     offset = _key_offset(context, table, options) if _has_line_key(table, columns) else None
     batches = (each.between(options.from_line, options.to_line) for each in reader.batches())
@@ -113,7 +121,7 @@ def _scan_file(
         scan = Scan(path, reader, options, table)
         scan.run(on_batch)
     hint = "line {:,}: {}".format(*scan.first_rejected) if scan.first_rejected else ""
-    if not reader.fields:
+    if not reader.fields and (table is None or scan.first_rejected or scan.row_count):
         raise ShellError(f"{path} has no line with a JSON object, and no array of objects", hint)
     # A file with only a header gives an empty table.
     has_lines = scan.first_rejected or "FROM LINE" in options.given or "TO LINE" in options.given
@@ -136,7 +144,7 @@ def _settle_empty_rows(
 
     `.export` writes such a row for NULLs, but spreadsheets write it for spacing and for rows that once had content.
     With one column it is a blank line, which is a row. With more, it is a row in a file that looks like an export,
-    unless the table cannot hold it or several such lines end the file.
+    unless the table cannot hold it, or several such lines end a file whose header is not exactly the table's.
     """
     if not isinstance(reader, CsvReader) or not scan.empty_row_count:
         return []
@@ -148,7 +156,8 @@ def _settle_empty_rows(
     if options.empty_rows is not None:
         keep = options.empty_rows == "keep"
     elif len(reader.fields) > 1:
-        keep = nullable and reader.resembles_export() and scan.empty_rows_at_end < 2
+        is_whole_table = table is not None and reader.fields == [each.name for each in table.visible_columns]
+        keep = nullable and reader.resembles_export() and (is_whole_table or scan.empty_rows_at_end < 2)
     elif nullable:
         keep = True
     else:
@@ -174,11 +183,14 @@ def _file_columns(
     """Return the columns to import. Raises `ShellError` if they do not fit the table or are ambiguous.
 
     A column with neither a name nor values is left out, because it comes from a delimiter at the end of each line.
+    So is a generated column, which the table computes again.
     """
     names = scan.names()
     used: dict[str, int] = {}
     for position, (field, name, profile) in enumerate(zip(reader.fields, names, scan.profiles, strict=True)):
         if not field.strip() and not profile.has_values and not reader.typed and (table is None or name is None):
+            continue
+        if name is None and table is not None and any(each.generated and each.name == field for each in table.columns):
             continue
         if not _is_valid_unicode(field):
             raise ShellError(f"a column name in {path} is not valid Unicode")

@@ -16,8 +16,8 @@ from argosy.sql.shell.console.errors import ShellError
 SYNTAX = (
     "FORMAT csv|tsv|json|jsonl, COMPRESSION gzip|bzip2|xz|zip|none, ENCODING 'NAME', DELIMITER 'C', QUOTE 'C'|NONE, "
     "ESCAPE 'C'|NONE, [NO] TRIM, SKIP N, COMMENT 'TEXT'|NONE, [NO] HEADER, REPEATED HEADERS KEEP|SKIP, "
-    "EMPTY ROWS KEEP|SKIP, RECORDS 'KEY'|NONE, COLUMNS (COLUMN, …), TYPES (COLUMN TYPE, …), NULL 'TEXT', "
-    "DECIMAL '.'|',', DATES DMY|MDY|YMD, EPOCH SECONDS|MILLISECONDS|MICROSECONDS|DAYS|EXCEL, "
+    "EMPTY ROWS KEEP|SKIP, RECORDS 'KEY'|NONE, [NO] NESTED, COLUMNS (COLUMN, …), TYPES (COLUMN TYPE, …), "
+    "NULL 'TEXT', DECIMAL '.'|',', DATES DMY|MDY|YMD, EPOCH SECONDS|MILLISECONDS|MICROSECONDS|DAYS|EXCEL, "
     "PRIMARY KEY (COLUMN, …), KEY OFFSET N, FROM LINE N, TO LINE N"
 )
 TABLE = re.compile(r'"(?:[^"]|"")+"|\S+')
@@ -43,6 +43,7 @@ class Options:
     repeated_headers: str | None = None
     empty_rows: str | None = None
     records: str | None = None
+    nested: bool | None = None
     columns: list[str] | None = None
     types: dict[str, Type] = field(default_factory=dict)
     null: str = ""
@@ -73,7 +74,7 @@ def parse_arguments(argument: str) -> tuple[Path, str, Options]:
 def _parse_option(text: str, options: Options) -> str:
     """Store the first option of `text` in `options`, and return the rest of the text."""
     value: Any
-    if match := re.match(r"(NO\s+)?(HEADER|TRIM)\b", text, re.IGNORECASE):
+    if match := re.match(r"(NO\s+)?(HEADER|TRIM|NESTED)\b", text, re.IGNORECASE):
         keyword, value = match[2].upper(), not match[1]
     elif match := re.match(rf"({'|'.join(PARSERS)})\b{VALUE}".replace(" ", r"\s+"), text, re.IGNORECASE):
         keyword = " ".join(match[1].upper().split())

@@ -29,7 +29,7 @@ from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL, SH
 from argosy.sql.shell.transfer.columns.dates import ISO_DATES, read_timestamp, to_utc
 from argosy.sql.shell.transfer.columns.formats import ColumnFormat
 from argosy.sql.shell.transfer.columns.numbers import REAL_DIGITS, read_number
-from argosy.sql.shell.transfer.columns.profile import SQL_FORMAT_TYPES, TIME_TYPES
+from argosy.sql.shell.transfer.columns.profile import SQL_FORMAT_TYPES, TIME_TYPES, untyped_value
 from argosy.sql.storage.catalog import Column
 
 __dir__ = hide_date_classes(globals())
@@ -42,6 +42,7 @@ ISO_TIMESTAMPS = re.compile(r"(?>[0-9]{4}-[0-9]{2}-[0-9]{2}[ T].*+\n)*+")
 BOOLEAN_WORDS = dict.fromkeys(("true", "t", "yes", "y", "on", "1", "1.0"), True) | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0", "0.0"), False
 )
+INFINITE_TIMES = ("infinity", "-infinity")
 Report = Callable[[int, str], None]  # Receives a line and a message about it.
 
 
@@ -49,11 +50,14 @@ class ColumnConverter:
     """A converter from the file's column at `position` to a column of the table.
 
     `typed` is true if the file's values have types, as in JSON. `null` is an additional text that stands for NULL.
+    With `is_nested`, a string for a JSON column is a JSON string. Otherwise it is that only if it holds no JSON text.
     """
 
-    def __init__(self, position: int, column: Column, column_format: ColumnFormat, typed: bool, null: str) -> None:
+    def __init__(
+        self, position: int, column: Column, column_format: ColumnFormat, typed: bool, null: str, is_nested: bool
+    ) -> None:
         self.position, self.column = position, column
-        self._format, self._typed = column_format, typed
+        self._format, self._typed, self._is_nested = column_format, typed, is_nested
         is_computed = column.has_default and not column.default
         self._default = MISSING if is_computed else column_default(column).value
         if isinstance(self._default, tuple):  # A value of type ANY.
@@ -157,7 +161,7 @@ class ColumnConverter:
     def _convert_value(self, value: Value) -> Value:
         sql_type = self.column.type
         if isinstance(value, str):
-            return self._parse_text(value)
+            return self._parse_text(json.dumps(value, ensure_ascii=False) if self._is_nested else value)
         if isinstance(value, (list, dict)):
             return self._parse_text(_json_text(value))
         source_type = SQL_TYPES[type(value)]
@@ -184,14 +188,14 @@ class ColumnConverter:
         try:
             text.encode()
             if sql_type in (Type.TEXT, Type.ANY):
-                return text
+                return text if self._typed or sql_type is Type.TEXT else untyped_value(text)
             if sql_type is Type.BLOB:
                 return base64.b64decode(text, validate=True) if self._typed else _parse_blob(text)
             if self._typed and sql_type in JSON_TYPES and not json_text.is_valid(text):
-                return json_text.quote(text)  # A string holds JSON text, as in an export, or else is a JSON string.
+                return json_text.quote(text)
             if not text.strip():
                 return None
-            if sql_type in SQL_FORMAT_TYPES or sql_type.element:
+            if sql_type in SQL_FORMAT_TYPES or sql_type.element or (sql_type in TIME_TYPES and text in INFINITE_TIMES):
                 return CASTS[sql_type](text)
             if sql_type is Type.BOOLEAN:
                 return BOOLEAN_WORDS[text.strip().lower()]

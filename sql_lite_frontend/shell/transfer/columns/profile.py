@@ -2,11 +2,14 @@
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from decimal import Decimal
 
+from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.registry import TEXT_FORM_TYPES
 from argosy.sql.base.rows import Value
-from argosy.sql.base.types import NUMBER_TYPES, TEMPORAL_TYPES, Type
+from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, TEMPORAL_TYPES, Type
+from argosy.sql.base.values import INTEGER_MAX, INTEGER_MIN
 from argosy.sql.shell.transfer.batch import EMPTY_TEXT, MISSING, QUOTED_NULL
 from argosy.sql.shell.transfer.columns.dates import DateProfile
 from argosy.sql.shell.transfer.columns.numbers import NumberProfile
@@ -17,6 +20,20 @@ TIME_TYPES = TEMPORAL_TYPES
 SQL_FORMAT_TYPES = tuple(each for each in TEXT_FORM_TYPES if each not in TEMPORAL_TYPES)
 BOOLEAN = re.compile(r"\s*(?:true|false)\s*", re.IGNORECASE)
 JSON_NUMBERS = {int, float, Decimal}
+
+
+def is_json_text(value: Value) -> bool:
+    """Return whether a value of a JSON file is a string that holds JSON, as `.export` writes without NESTED."""
+    return isinstance(value, str) and json_text.is_valid(value)
+
+
+def untyped_value(text: str) -> Value:
+    """Return the value of a CSV field in a column of type ANY. It is a number if that is written in the same way."""
+    with suppress(ValueError):
+        number = float(text) if "." in text or "e" in text else int(text)
+        if str(number) == text and (isinstance(number, float) or INTEGER_MIN <= number <= INTEGER_MAX):
+            return number
+    return text
 
 
 class ColumnProfile:
@@ -37,12 +54,15 @@ class ColumnProfile:
         self.numbers = NumberProfile(infer=declared not in NUMBER_TYPES)
         self.dates = DateProfile(accept_numbers=declared in TIME_TYPES)
         self.has_values = self.has_booleans = False
+        self.is_nested = False  # whether a JSON column has a value that is not a string with JSON text
         self.text: str | None = None
         self.marker = ""
         self.lines: dict[str, int] = {}
 
     def observe(self, values: Sequence[Value], lines: Sequence[int]) -> None:
         """Update the evidence with the column's values in one batch."""
+        if self._typed and self.declared in JSON_TYPES and not self.is_nested:
+            self.is_nested = not all(each is None or each is MISSING or is_json_text(each) for each in values)
         if self.text is not None or self.declared in (Type.BOOLEAN, Type.BLOB, *SQL_FORMAT_TYPES):
             self.has_values = True
             return

@@ -156,6 +156,10 @@ class CsvReader:
             parts.append(f"the first line names {decision.format(table.name)}")
         else:
             parts.append("header in line 1" if layout.has_header else "no header")
+        if table is None and self._options.header is None:
+            names = [layout.first.fields[each] for each in value_columns(layout.rows, self._width)]
+            if not any(each.strip() and not looks_like_value(each) for each in names):
+                parts[-1] += " (add NO HEADER if it is a row)"
         return parts
 
     def resembles_export(self) -> bool:

@@ -147,6 +147,7 @@ FEATURE_NAMES = {
 
 # Maps an unsupported feature to a hint that names an alternative.
 UNSUPPORTED_HINTS = {
+    **dict.fromkeys(("CREATE TYPE", "CREATE DOMAIN", "DROP TYPE"), "use PostgreSQL's dialect: --dialect postgres"),
     "DESCRIBE": "use \\d TABLE in argosy sql",
     "SERIAL in a type": "SERIAL can only define a new column; elsewhere use INTEGER",
     "MONEY in a type": "use NUMERIC(10, 2)",

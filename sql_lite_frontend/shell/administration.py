@@ -43,11 +43,11 @@ def is_harmless_failure(kind: str, error: SqlError) -> bool:
     return kind != "database" and error.state in (_NO_SUCH_ROLE, _NOT_SUPPORTED, _NOT_PERMITTED)
 
 
-def open_postgres_session(engine: SqlEngine, name: str) -> "DirectSession":
+def open_postgres_session(engine: SqlEngine, name: str, subject: str = "this statement") -> "DirectSession":
     """Return a session of PostgreSQL's dialect in the engine's database. Raises 0A000 if that is not installed."""
     if find_spec("pgparse") is None:
         hint = "run pip install '.[postgres]' in a clone of Argosy"
-        raise SqlError(_NOT_SUPPORTED, "this statement needs the `postgres` extra", hint=hint)
+        raise SqlError(_NOT_SUPPORTED, f"{subject} needs the `postgres` extra", hint=hint)
     other = PostgresEngine(engine.database.router, engine.database_id)
     other.database.context, other.workspace = engine.database.context, engine.workspace
     return DirectSession(other, name, RELEASED_BEHAVIOR)

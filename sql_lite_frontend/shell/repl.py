@@ -69,7 +69,7 @@ def run(shell: Shell, welcome: str, **prompt_options: Any) -> None:
 def _run_statements(shell: Shell, batch: Sequence[Statement]) -> None:
     """Run the statements in order, stopping at the first failure."""
     for number, statement in enumerate(batch, 1):
-        if not shell.try_execute(statement):
+        if not shell.try_execute(statement) or shell.canceller.interrupts:
             if number < len(batch):
                 shell.screen.write_error("The remaining statements were not run.\n")
             break

@@ -159,10 +159,9 @@ class StatementSplitter:
         return self._statement(line.strip(), number)
 
     def _statement(self, text: str, line: int) -> Statement:
-        if not _COPY_FROM_STDIN.match(text, content_start(text)):
-            return Statement(text, line, in_pg_dump=self._dump_end == POSTGRES_DUMP_END)
-        self._open_copies += 1
-        return Statement(text, line, data=CopyData((), 0))
+        data = CopyData((), 0) if _COPY_FROM_STDIN.match(text, content_start(text)) else None
+        self._open_copies += data is not None
+        return Statement(text, line, data=data, in_pg_dump=self._dump_end == POSTGRES_DUMP_END)
 
     def copy_data(self, lines: Iterator[str]) -> CopyData:
         """Return the rows of the COPY that was just returned, which are taken from `lines` as they are read."""

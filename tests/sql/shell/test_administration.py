@@ -49,6 +49,11 @@ REVOKE ALL ON t FROM nobody;"""
     assert sql("SELECT count(*) FROM t", "-d", "My db").stdout == "0\n"
 
 
+def test_search_path_returns_after_a_dump(sql):
+    dump = DUMP.format("SELECT pg_catalog.set_config('search_path', '', false);")
+    assert sql(f"{dump}SELECT id FROM orders;").stdout.endswith("1\n")
+
+
 @pytest.mark.parametrize("form", ["{}", DUMP], ids=["script", "dump"])
 def test_grant_and_revoke_take_effect(sql, form):
     for statement, expected in ("GRANT SELECT ON orders TO bob;", "true"), ("REVOKE ALL ON orders FROM bob;", "false"):

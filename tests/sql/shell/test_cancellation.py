@@ -10,6 +10,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.shell.console.pager import Screen
 from argosy.sql.shell.console.splitter import Statement
+from argosy.sql.shell.script import run_script
 from argosy.sql.shell.shell import Shell
 
 
@@ -70,6 +71,15 @@ def test_first_ctrl_c_does_not_cancel_a_commit(shell):
     shell.runner.presses = 1
     assert execute_ok(shell, "COMMIT")
     assert shell.canceller.interrupts == 1, "the interrupt must have been delivered"
+    assert execute_ok(shell, "SELECT count(*) FROM t")
+    assert shell.screen.out.getvalue() == "1\n"
+
+
+def test_ctrl_c_during_a_commit_stops_the_script_after_it(shell):
+    assert execute_ok(shell, "BEGIN") and execute_ok(shell, "INSERT INTO t VALUES (1)")
+    shell.runner.presses = 1
+    assert not run_script(shell, "COMMIT; DROP TABLE t", keep_going=True)
+    assert shell.must_stop and "line 1 has completed" in shell.screen.err.getvalue()
     assert execute_ok(shell, "SELECT count(*) FROM t")
     assert shell.screen.out.getvalue() == "1\n"
 

@@ -3,7 +3,7 @@
 import io
 import re
 import sqlite3
-from contextlib import closing, suppress
+from contextlib import closing
 from decimal import Decimal
 from pathlib import Path
 
@@ -37,17 +37,6 @@ def state_of(shell, statement):
     return raised.value.state
 
 
-def cells(text):
-    """Split COPY's text format. Floats are compared by value, since their spelling differs."""
-
-    def cell(field):
-        with suppress(ArithmeticError):
-            return Decimal(field)
-        return field
-
-    return [list(map(cell, line.split("\t"))) for line in text.split("\n")[:-1]]
-
-
 @pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("name", "runs"), [("plain", 1), ("column_inserts", 1), ("clean_inserts", 2)])
 def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs):
@@ -62,8 +51,8 @@ def test_pg_dump_loads_with_the_values_that_postgresql_prints(shell, name, runs)
     assert len(blocks) == 6
     for copy, rows in blocks:
         before = len(shell.screen.out.getvalue())
-        assert shell.run_command(f"{copy} TO stdout") == "ok "
-        assert cells(shell.screen.out.getvalue()[before:].replace(".123000", ".123")) == cells(rows), copy
+        assert load(shell, PG_DUMP.replace(MEANINGFUL, f"{copy} TO stdout;\n")) == (True, "")
+        assert shell.screen.out.getvalue()[before:] == rows, copy
     assert shell.rows("SELECT code, ships, water FROM fleet ORDER BY 1") == [
         ("AKL  ", 2, "salt"),
         ("HAM  ", 0, "sweet"),
@@ -144,14 +133,92 @@ def test_pg_dump_that_was_cut_short_fails(shell):
     assert not succeeded and "the dump is incomplete" in printed
 
 
-def test_enum_type_of_a_script_is_stored(shell):
-    script = """DROP TYPE IF EXISTS public."Mood"; CREATE TYPE public."Mood" AS ENUM ('sad', 'ok');
-        CREATE TABLE t (m public."Mood" DEFAULT 'ok'::public."Mood", ms public."Mood"[] DEFAULT '{}'::public."Mood"[]);
-        CREATE VIEW v AS SELECT m FROM t WHERE m = ANY (ARRAY['ok'::public."Mood"]) AND m <> 'sad'::public."Mood";
-        INSERT INTO t DEFAULT VALUES;"""
+MEANINGFUL = r"""SELECT pg_catalog.set_config('search_path', '', false);
+CREATE TYPE public.mood AS ENUM ('sad', 'ok');
+CREATE TABLE public.t (a int, b int, s text, m public.mood, low int GENERATED ALWAYS AS (LEAST(a, b)));
+CREATE VIEW public.v AS SELECT low FROM public.t WHERE s ~~ 'a\_b'::text ORDER BY b;
+COPY public.t (a, b, s) FROM stdin;
+1	\N	a_b
+3	2	a_b
+4	4	axb
+\.
+""".replace(r"\t", "\t")
+PG_DUMP = f"-- PostgreSQL database dump\n{MEANINGFUL}-- PostgreSQL database dump complete\n"
+
+
+@pytest.mark.parametrize("script", [PG_DUMP, MEANINGFUL], ids=["whole", "without comments"])
+def test_pg_dump_keeps_its_meaning_and_the_shell_its_dialect(shell, script):
     assert load(shell, script) == (True, "")
-    assert shell.rows("SELECT m FROM v") == [("ok",)]
-    assert "PG_ENUM('Mood')" in shell.rows("SHOW CREATE TABLE t")[0][-1]
+    assert shell.rows("SELECT * FROM v") == [(2,), (1,)]
+    assert load(shell, "SELECT least(1, NULL)")[0]
+    assert shell.screen.out.getvalue().endswith("NULL\n")
+
+
+@pytest.mark.parametrize(("end", "tables"), [("COMMIT", [("t",)]), ("ROLLBACK", [])])
+def test_pg_dump_joins_a_new_transaction(shell, end, tables):
+    assert load(shell, f"BEGIN;\n{PG_DUMP}SELECT least(1, NULL) FROM t LIMIT 1;\n{end}; SELECT 7") == (True, "")
+    assert shell.screen.out.getvalue().endswith("NULL\n7\n")
+    assert shell.rows("SHOW TABLES") == tables
+
+
+@pytest.mark.parametrize("start", ["BEGIN READ ONLY", "BEGIN; CREATE TABLE u (n INT)"])
+def test_pg_dump_does_not_escape_from_a_transaction(shell, start):
+    succeeded, printed = load(shell, f"{start};\n{PG_DUMP}", keep_going=True)
+    assert not succeeded and printed.count("ERROR") == 1 and "--dialect postgres" in printed
+    shell.rows("ROLLBACK")
+    assert shell.rows("SHOW TABLES") == []
+
+
+def test_pg_dump_of_data_loads_while_foreign_keys_are_off(shell):
+    setup = "CREATE TABLE p (k INT PRIMARY KEY); CREATE TABLE c (k INT REFERENCES p); PRAGMA foreign_keys = OFF;\n"
+    assert load(shell, setup + PG_DUMP.replace(MEANINGFUL, "INSERT INTO public.c VALUES (1);\n")) == (True, "")
+
+
+def test_pg_dump_names_the_missing_extra(shell, monkeypatch):
+    monkeypatch.setattr("argosy.sql.shell.administration.find_spec", lambda _: None)
+    succeeded, printed = load(shell, PG_DUMP, keep_going=True)
+    assert not succeeded and printed.count("needs the `postgres` extra") == 1
+
+
+SQLITE_TABLE = """CREATE TABLE t (
+    k INTEGER PRIMARY KEY, i INT, r REAL, s TEXT, p TEXT, b BOOLEAN, d DATE,
+    whole INTEGER AS (CAST(r AS INTEGER)) STORED, loud TEXT AS (upper(s)), CHECK (s LIKE '%%' OR i % 2 = 0));
+CREATE UNIQUE INDEX one ON t (lower(s));
+INSERT INTO t (k, i, r, s, p, b, d) VALUES
+    (1, 7, -5.5, 'Smith', 'S%', 1, '2024-01-31'), (2, 0, 1.7, 'É', 'é', 0, NULL), (3, 3, 2.5, 'é', '_', NULL, NULL),
+    (4, NULL, NULL, 'İ_x', 'i%', 1, NULL);"""
+SQLITE_OUTPUTS = [
+    "whole, loud",
+    "k AS n, upper(s), lower(t.s), lower(upper(s) || 'X') AS both",
+    "s LIKE 'sm%' AS a, s NOT LIKE p AS b, NOT t.s || 'Y' LIKE '%' || 'hy' AS c, s LIKE '_\\_X' ESCAPE '\\' AS d",
+    "CASE WHEN b THEN s ELSE p END LIKE lower(p) AS a, i > 1 AND (s) LIKE 'É' AS b",
+    "CAST(r AS BIGINT) AS a, CAST(b AS INT) AS b, CAST((r > 2) AS TEXT) AS c, CAST(strftime('%Y', d) AS INTEGER) AS d",
+    "CAST(s AS VARCHAR(2)) AS a, CAST(i / 4.0 AS DECIMAL(5, 1)) AS b, CAST(CAST(r AS INT) AS REAL) AS c",
+    "round(i) / 2 AS a, round(r / 3, 1) AS b, 10 / i AS c, r % 2 AS d, 1 + 3 * -r % (i + 0.5) AS e, i / 2 / i AS f",
+    "typeof(random()) AS a, round(i + 10, -1) AS c, (SELECT count(*) FROM t WHERE s LIKE 'SM%') AS b",
+]
+
+
+def sqlite_dump(source):
+    return "PRAGMA foreign_keys=OFF;\n" + "\n".join(source.iterdump())
+
+
+def test_definitions_of_sqlite_keep_their_meaning(shell):
+    views = [f"CREATE VIEW v{n} AS SELECT {each} FROM t ORDER BY k;" for n, each in enumerate(SQLITE_OUTPUTS)]
+    with closing(sqlite3.connect(":memory:")) as source:
+        source.executescript(SQLITE_TABLE + "".join(views))
+        assert load(shell, sqlite_dump(source)) == (True, "")
+        for number, outputs in enumerate(SQLITE_OUTPUTS):
+            query = f"SELECT * FROM v{number}"
+            assert shell.rows(query) == source.execute(query).fetchall(), outputs
+
+
+@pytest.mark.parametrize("output", ["CAST(s AS DATE)", "d + 1", "s || t.b", "2 * i || 1", "s LIKE 'a' ESCAPE 'X'"])
+def test_definition_of_sqlite_that_would_change_is_named(shell, output):
+    with closing(sqlite3.connect(":memory:")) as source:
+        source.executescript(f"{SQLITE_TABLE} CREATE VIEW odd AS SELECT {output} FROM t")
+        succeeded, printed = load(shell, sqlite_dump(source))
+    assert not succeeded and "odd would change its meaning" in printed
 
 
 def test_rename_of_a_column_called_owner_is_not_skipped(shell):

@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from enum import Enum, auto
 from functools import cached_property
 from itertools import chain
 from typing import Final, TypeIs
@@ -62,13 +63,20 @@ class Lifted:
 _NO_PARAMETERS: Final = ParameterSpec(0, {})
 
 
+class _Lack(Enum):
+    """The reason why the cache has no template for a shape of text. Its fourth state is the template itself."""
+
+    UNSEEN = auto()
+    SEEN_ONCE = auto()  # A template is planned for any values, which pays off only if it is used again.
+    IMPOSSIBLE = auto()
+
+
 class Templates:
     """The templates of one dialect. `parse` returns the statement that is a whole text, or raises SqlError."""
 
     def __init__(self, dialect: Dialect, parse: Parse) -> None:
         self._dialect, self._parse = dialect, parse
-        # By text and kinds of literals. The entry is True after the first use, and False if there is no template.
-        self._templates = StatementCache()
+        self._templates = StatementCache()  # a template or a `_Lack`, by text and kinds of literals
         self._fixed = StatementCache()  # the positions of the fixed literals, by the key that has none of them
         self._recent: dict[str, CachedStatement] = {}
         self._recent_chars = 0
@@ -97,10 +105,11 @@ class Templates:
             return None
         head, rows = found
         key = head + MARK * len(rows[0])
-        if (template := self._templates.get(key)) is None:
+        if (template := self._templates.get(key, _Lack.UNSEEN)) is _Lack.UNSEEN:
+            template = _Lack.IMPOSSIBLE
             with suppress(SqlError):
-                template = _insert_template(self._parse(f"{head}NULL)"), key, len(rows[0]))
-            self._templates.add(key, template or False, key, STATEMENT_CACHE_SIZE)
+                template = _insert_template(self._parse(f"{head}NULL)"), key, len(rows[0])) or template
+            self._templates.add(key, template, key, STATEMENT_CACHE_SIZE)
         return Lifted(text, template, rows, self._parse) if isinstance(template, CachedStatement) else None
 
     def _lift_conditions(self, text: str) -> Lifted | None:
@@ -117,11 +126,11 @@ class Templates:
         shape = MARK.join(parts), tuple(map(_kind, literals, values))
         fixed: frozenset[int] = self._fixed.get(shape, frozenset())
         key = (_template_text(parts, literals, fixed), shape[1]) if fixed else shape
-        template: CachedStatement | bool | None = self._templates.get(key)
-        if template is None:  # A template is planned for any values, which pays off only if it is used again.
-            self._templates.add(key, True, text, STATEMENT_CACHE_SIZE)
-        elif template is True:
-            template, fixed = self._build(text, parts, literals, values) or (False, fixed)
+        template: CachedStatement | _Lack = self._templates.get(key, _Lack.UNSEEN)
+        if template is _Lack.UNSEEN:
+            self._templates.add(key, _Lack.SEEN_ONCE, text, STATEMENT_CACHE_SIZE)
+        elif template is _Lack.SEEN_ONCE:
+            template, fixed = self._build(text, parts, literals, values) or (_Lack.IMPOSSIBLE, fixed)
             self._fixed.add(shape, fixed, text, STATEMENT_CACHE_SIZE)
             self._templates.add(
                 (_template_text(parts, literals, fixed), shape[1]), template, text, STATEMENT_CACHE_SIZE

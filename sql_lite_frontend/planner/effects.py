@@ -26,11 +26,11 @@ lazy from argosy.sql.expression.formulas import Formula
 # These are volatile only because they show what other calls have done.
 _SESSION_READS = frozenset(("currval", "lastval", "current_setting"))
 _STABLE_IN_POSTGRES = frozenset(("current_setting", "let_value"))
-_RANDOM_AND_CLOCK = frozenset((
+RANDOM_AND_CLOCK = frozenset((
     "random", "randomblob", "gen_random_bytes", "gen_random_uuid", "uuid_generate_v4", "uuidv4", "uuidv7",
     "clock_timestamp",
 ))  # fmt: skip
-_READ_ONLY = _SESSION_READS | _STABLE_IN_POSTGRES | _RANDOM_AND_CLOCK
+_READ_ONLY = _SESSION_READS | _STABLE_IN_POSTGRES | RANDOM_AND_CLOCK
 # These have a result for all arguments.
 _TOTAL = frozenset((
     "in", "= any", "@>", "<@", "&&", "@@", "?", "?|", "?&", "length", "octet_length", "lower", "upper",

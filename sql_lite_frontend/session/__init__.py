@@ -17,5 +17,6 @@ temporary.py     transactions that write temporary tables
 joining.py       key-value calls in the open transaction
 query_view.py    the writes that an unfinished query sees
 result.py        streaming results, and translation of key-value errors to SQL errors
+combining.py     the decision whether many writes may run as one statement
 executemany.py   validation and batching of parameter rows
 """

@@ -35,6 +35,7 @@ from argosy.sql.planner import effects, plan
 from argosy.sql.planner.binding.coercion import assignment_cast
 from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
+from argosy.sql.session.combining import may_combine
 from argosy.sql.session.planned import execute_planned
 from argosy.sql.session.planning import plan_ahead
 from argosy.sql.session.resources import EngineResources
@@ -128,14 +129,8 @@ def insert_together(parsed: CachedStatement, params: Rows, state: TransactionSta
             return False
         parsed, params = bound
     prepared = (yield from plan_ahead(parsed, schema, state)).prepared
-    root = prepared.root
-    if not isinstance(root, plan.Insert) or root.conflict or root.returning or prepared.runs_code:
+    if not (yield from may_combine(prepared, schema, state, is_separate=True)):
         return False
-    table = root.table
-    if any(not (each.is_row_key and table.has_hidden_key) for each in root.generated):
-        return False  # After an error, the separate statements would draw other values.
-    if state.enforces_foreign_keys and any(each.parent == table.name for each in table.foreign_keys):
-        return False  # A row could refer to a later one.
     return (yield from _insert_rows(parsed, params, schema, state)) is not None
 
 
@@ -184,8 +179,8 @@ def _plan_typed(template: CachedStatement, schema: Schema, state: TransactionSta
     prepared = (yield from plan_ahead(template, schema, state)).prepared
     roots = (prepared.root, *(each.query for each in prepared.init_plans))
     scans = (each for root in roots for each in plan.walk(root) if isinstance(each, plan.Scan))
-    if any(index.predicate for each in scans for index in each.table.indexes):
-        return SharedPlan()  # Only a constant can show that a partial index applies.
+    if any(map(_may_miss_partial_index, scans)):
+        return SharedPlan()
     if template.dialect is Dialect.POSTGRES and any(map(modifier_affects_reading, plan.operations_in(roots))):
         return SharedPlan()  # The type of a parameter has no modifier.
     if not plan.parameters_in(roots).issuperset(range(len(prepared.param_types))):
@@ -194,6 +189,17 @@ def _plan_typed(template: CachedStatement, schema: Schema, state: TransactionSta
     parts = (each for each in plan.contents(roots, within_expressions=False) if isinstance(each, nodes.Operation))
     checks = dict.fromkeys(each for part in parts for each in _computations(part))
     return SharedPlan(template, converters, list(map(compile_scalar, checks)))
+
+
+def _may_miss_partial_index(scan: plan.Scan) -> bool:
+    """Return whether a partial index might serve a scan better. Only a constant can show that the index applies."""
+    if scan.index.unique and len(scan.span.equal) == len(scan.index.columns):
+        return False
+    conjuncts = nodes.split_conjuncts(nodes.conjoin(scan.original_condition, scan.condition))
+    compared = {each.position for each in nodes.referenced_fields(*filter(plan.parameters_in, conjuncts))}
+    return any(
+        each.predicate and each != scan.index and compared.intersection(each.inputs) for each in scan.table.indexes
+    )
 
 
 def _computations(expression: nodes.Expression) -> Iterator[nodes.Operation]:

@@ -107,7 +107,7 @@ def _copy_from(context: TransferContext, copy: Copy, path: Path) -> int:
     with lazy_progress(context.screen, "copying") as progress:
         try:
             for batch in _read_file(context, path, target, copy.options):
-                context.run(context.session.execute_many(target.insert, batch.rows))
+                context.run(context.session.execute_many(target.insert, batch.rows, is_copy=True))
                 count += len(batch.rows)
                 progress(count, total)
         except SqlError, ShellError, OSError:

@@ -95,7 +95,7 @@ class InlineCopy:
 
     def _try_insert(self, batch: Batch, start: int, end: int) -> SqlError | None:
         try:
-            self._context.run(self._session.execute_many(self._target.insert, batch.rows[start:end]))
+            self._context.run(self._session.execute_many(self._target.insert, batch.rows[start:end], is_copy=True))
         except SqlError as error:
             if error.state[:2] not in ROW_ERROR_CLASSES:
                 raise

@@ -145,7 +145,7 @@ class Loader:
         names = ", ".join(map(quote_identifier, self._insert_columns))
         table = quote_identifier(self._table.name)
         text = f"INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE VALUES ({', '.join(values)})"
-        count: int = self._context.run(self._context.session.execute_many(text, rows))
+        count: int = self._context.run(self._context.session.execute_many(text, rows, is_copy=True))
         return count
 
     def _write(self, lines: Sequence[int], rows: Rows) -> None:

@@ -78,6 +78,9 @@ def test_values_that_a_statement_draws_ahead_are_not_skipped(run):
 def test_executemany_mixes_given_and_omitted_keys(run):
     run("CREATE TABLE t (id INTEGER PRIMARY KEY)")
     run.execute_many("INSERT INTO t VALUES (?)", [(None if each % 2 else each + 1,) for each in range(40)])
+    assert run("SELECT count(*), min(id), max(id) FROM t") == [(40, 1, 40)]
+    run("DELETE FROM t")
+    run("INSERT INTO t VALUES " + ", ".join("(NULL)" if each % 2 else f"({each + 1})" for each in range(40)))
     assert run("SELECT count(*), min(id), max(id) FROM t") == [(40, 1, 59)]
 
 

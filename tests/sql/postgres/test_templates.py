@@ -91,6 +91,15 @@ def test_a_partial_index_serves_every_statement_of_a_shape(run):
         assert any(planned == text for planned, _ in run.engine.schemas.latest.plans)
 
 
+@pytest.mark.parametrize("condition", ["k = {}", "k = {} AND state = 'open'", "due = {}"])
+def test_a_partial_index_leaves_other_statements_their_shared_plan(run, condition):
+    run("CREATE TABLE t (k INTEGER PRIMARY KEY, state TEXT, due INTEGER)")
+    run("CREATE INDEX open ON t (due) WHERE state = 'open'")
+    for value in range(4):
+        run(text := f"SELECT k FROM t WHERE {condition.format(value)}")
+    assert not any(planned == text for planned, _ in run.engine.schemas.latest.plans)
+
+
 @pytest.mark.parametrize("count", [1, 100])
 def test_texts_that_keep_coming_get_plans_of_their_own(run, count):
     fresh = SqlEngine(run.engine.database.router)

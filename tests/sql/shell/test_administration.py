@@ -49,6 +49,12 @@ REVOKE ALL ON t FROM nobody;"""
     assert sql("SELECT count(*) FROM t", "-d", "My db").stdout == "0\n"
 
 
+def test_dump_with_unknown_roles_loads_in_a_transaction(sql):
+    script = "SET SESSION AUTHORIZATION 'nobody';\nCREATE TABLE atomic (n int);\nGRANT ALL ON atomic TO nobody;"
+    result = sql(f"BEGIN;\n{DUMP.format(script)}COMMIT; SELECT count(*) FROM atomic; DROP TABLE atomic")
+    assert (result.exit_code, result.stdout) == (0, "0\n"), result.stderr
+
+
 def test_search_path_returns_after_a_dump(sql):
     dump = DUMP.format("SELECT pg_catalog.set_config('search_path', '', false);")
     assert sql(f"{dump}SELECT id FROM orders;").stdout.endswith("1\n")

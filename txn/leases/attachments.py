@@ -5,9 +5,10 @@ A transaction writes its attachment rows only when it commits, because the last 
 
 from collections import Counter
 from functools import partial
+from itertools import batched
 from typing import Final, NamedTuple
 
-from argosy.node.base.coroutine import Coro, Sleep
+from argosy.node.base.coroutine import Coro, Gather, Sleep
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.context import CommitHook
@@ -15,7 +16,7 @@ from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
-from argosy.txn.leases.legacy.search import find_lease, has_conversion_ended
+from argosy.txn.leases.legacy.search import has_conversion_ended, search_lease
 from argosy.txn.leases.records import (
     attachment_key,
     check_lease_id,
@@ -30,6 +31,7 @@ from argosy.txn.protocol.errors import Aborted, BadInput, VersionMismatch
 
 CONVERSION_POLLS_MAX: Final = 30
 CONVERSION_POLL_SECONDS: Final = 0.01
+CONCURRENT_READS: Final = 64  # of the leases of one transaction's sums
 
 
 class Lifetime(NamedTuple):
@@ -111,17 +113,10 @@ class _Attachments(CommitHook):
         )
 
     def may_send_adds(self, transaction: KvTransaction) -> Coro[bool]:
-        """Return whether a range can tell the lease of any key (rule E13).
-
-        The first question starts the conversion, which is brief in a cluster without leases. A connection waits once.
-        """
+        """Return whether a range can tell the lease of any key (rule E13)."""
         if self._rows_of_sums:  # Only `on_sums_buffered` can tell whether these still apply.
             return False
-        database, client = transaction.database, lease_client(transaction.database)
-        while not (yield from has_conversion_ended(database)) and client.conversion_polls < CONVERSION_POLLS_MAX:
-            client.conversion_polls += 1
-            yield Sleep(CONVERSION_POLL_SECONDS)
-        return client.is_converted
+        return (yield from _await_conversion(transaction.database))
 
     def on_sums_buffered(self, transaction: KvTransaction) -> Coro[None]:
         """Attach each sum to the lease of the stored value (rule E11).
@@ -130,20 +125,38 @@ class _Attachments(CommitHook):
         """
         writes = transaction.state.writes
         keys = sorted(writes.adds_among(writes.adds))
-        if (yield from has_conversion_ended(transaction.database)):
-            lease_ids = [lease_id for _, lease_id in (yield from read_leases(transaction, keys))]
-        else:
-            lease_ids = []
-            for key in keys:
-                lease_ids.append((yield from find_lease(transaction.in_keyspace(key[:1]), key[1:])) or 0)
+        lease_ids = yield from _stored_leases(transaction, keys)
         rows: dict[bytes, bytes | None] = dict.fromkeys(self._rows_of_sums)
         self._live.clear()
-        for key, lease_id in zip(keys, lease_ids, strict=True):
-            if lease_id:
-                yield from require_live(transaction, lease_id)
-                rows[attachment_key(lease_id, key)] = key
+        for part in batched(dict.fromkeys(filter(None, lease_ids)), CONCURRENT_READS, strict=False):
+            yield from Gather(tuple([require_live(transaction, lease_id) for lease_id in part]))
+        rows |= {attachment_key(lease_id, key): key for key, lease_id in zip(keys, lease_ids, strict=True) if lease_id}
         self._rows_of_sums.update(rows)
         transaction.in_keyspace(COORDINATION_SPACE).write_many(rows)
+
+
+def _await_conversion(database: KvDatabase) -> Coro[bool]:
+    """Return whether the conversion has ended (rule E13).
+
+    The first question starts it, and it is brief in a cluster without leases. A connection waits once.
+    """
+    client = lease_client(database)
+    while not (yield from has_conversion_ended(database)) and client.conversion_polls < CONVERSION_POLLS_MAX:
+        client.conversion_polls += 1
+        yield Sleep(CONVERSION_POLL_SECONDS)
+    return client.is_converted
+
+
+def _stored_leases(transaction: KvTransaction, range_keys: list[bytes]) -> Coro[list[int]]:
+    """Return the lease of each of the ascending keys, or 0. Only a version before the conversion needs a search."""
+    is_converted = yield from _await_conversion(transaction.database)
+    stored = dict(zip(range_keys, (yield from read_leases(transaction, range_keys)), strict=True))
+    unnamed = [] if is_converted else [key for key, (version, lease_id) in stored.items() if version and not lease_id]
+    found: dict[bytes, int] = {}
+    for part in batched(unnamed, CONCURRENT_READS, strict=False):
+        searches = [search_lease(transaction.in_keyspace(key[:1]), key[1:], stored[key][0]) for key in part]
+        found.update(zip(part, (yield from Gather(tuple(searches))), strict=True))
+    return [found.get(key, lease_id) for key, (_, lease_id) in stored.items()]
 
 
 def _attachments_of(transaction: KvTransaction) -> _Attachments:

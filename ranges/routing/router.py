@@ -24,7 +24,7 @@ from argosy.node.protocol.versions import Unsupported
 from argosy.ranges.base.descriptor import RangeDescriptor
 from argosy.ranges.base.keys import MIN_KEY
 from argosy.ranges.base.messages import EpochNotMatch, RangeNotReady
-from argosy.ranges.base.timestamp import TIMESTAMP_STEP
+from argosy.ranges.base.timestamp import LOGICAL_MAX, TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.config import RELAY_BYPASS_SECONDS, RELAY_TIMEOUT_SECONDS, RELAYED_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.messages import (
     GetRoutes,
@@ -117,6 +117,7 @@ class Router:
     - Every attempt is counted in its `SendResult` before it is sent.
     - `latest_ts` is the largest timestamp seen in any reply, and never decreases. Autocommit writes use it as their
       `created_ts` (rule C2a).
+    - `own_ts` is the newest timestamp that the oracle has issued for a transaction of this router.
     - `min_start_ts` is the highest one that has come with timestamps. Only nodes use it (rule GC4).
     - `cluster` is the id of the cluster, which the router's owner sets as soon as it is known.
     - `background` is set by the owner of a router that serves an application.
@@ -140,6 +141,7 @@ class Router:
         "_latest_ts_at",
         "_next_node_lookup_at",
         "_pd_failed_at",
+        "_priority",
         "_relay_bypassed_until",
         "_unresponsive_until",
         "answered_at",
@@ -152,6 +154,7 @@ class Router:
         "min_start_ts",
         "nearest_node",
         "now",
+        "own_ts",
         "raises_internal_errors",
         "range_cache",
         "rng",
@@ -170,6 +173,8 @@ class Router:
         self.raises_internal_errors = True
         self.background: Background | None = None
         self.latest_ts = 0
+        self.own_ts = 0
+        self._priority = 0  # the last result of `new_priority`
         self.last_fetched_ts = 0  # the highest one in any batch from the oracle; `latest_ts` sees only the first
         self._latest_ts_at = -inf  # when `latest_ts` last rose
         self._unresponsive_until: dict[int, float] = {}  # node -> time until which it is tried last
@@ -187,6 +192,16 @@ class Router:
         if timestamp > self.latest_ts:
             self.latest_ts = timestamp
             self._latest_ts_at = self.now()
+
+    def new_priority(self) -> int:
+        """Return a priority for a transaction that has no timestamp yet. No other transaction has it.
+
+        It counts in the logical part of `own_ts`, which is zero in every `start_ts` and which no other client uses. The
+        count repeats only after more transactions without a snapshot than a node lets wait.
+        """
+        count = max(self._priority - self.own_ts, 0)
+        self._priority = self.own_ts + count % (LOGICAL_MAX - 1) + 1
+        return self._priority
 
     def observe_batch(self, first_ts: int, count: int) -> None:
         """Record `count` timestamps from the oracle."""

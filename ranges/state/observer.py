@@ -12,7 +12,12 @@ class WriteGate:
     """A listener for the writes of a range, which `RangeLeaderState.write_gate` may hold."""
 
     def delay(
-        self, writes: Sequence[KeyWrite], priority: int, request: Request, patience: float, rank: int = 0
+        self,
+        writes: Sequence[KeyWrite],
+        priority: int,
+        request: Request,
+        patience: float,
+        created_ts: int | None = None,
     ) -> Wait | Answer | None:
         """Return how writes must wait before they are admitted, or a refusal after `patience` seconds, or None."""
         raise NotImplementedError
@@ -23,6 +28,10 @@ class WriteGate:
 
     def on_written(self, writes: Sequence[KeyWrite], priority: int) -> None:
         """Note that a transaction's versions or intents were applied. This must not change any row."""
+        raise NotImplementedError
+
+    def on_resolved(self, txn_ids: bytes, key_commit_ts: Sequence[int]) -> None:
+        """Note the outcomes of some intents, with 0 for an abort. This must not change any row."""
         raise NotImplementedError
 
     def has_all_locks(self) -> bool:

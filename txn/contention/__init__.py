@@ -10,6 +10,7 @@ client's side is in `txn/client/locks/` and `txn/client/retries/`.
 - `messages`, `lock_messages`: the requests and replies for turns and for locks, and their limits.
 - `packed_keys`: the pages in which an owner holds many keys.
 - `room`: the memory for locks, and each user's share.
+- `ranks`: the numbers that order the waiters for a key.
 - `records`: the owners, waiters and queues of the lock table.
 - `lock_table`: the holders and waiters of each key.
 - `range_gate`: the delay of a range's commits by that table.

@@ -22,11 +22,13 @@ from argosy.txn.contention.modes import (
     PROTECTION,
     TURN,
     UPDATE,
+    WRITE_MODES,
     Modes,
     conflicts,
 )
 from argosy.txn.contention.packed_keys import PackedKeys
-from argosy.txn.contention.records import HOLDER_RANK, Owner, Queue, Waiter
+from argosy.txn.contention.ranks import PASSING_RANK, is_newcomer
+from argosy.txn.contention.records import Owner, Queue, Waiter, WaitingWrite
 from argosy.txn.contention.room import LOCK_BYTES, PREFIX_WEIGHT
 
 _PRIORITY: Final = attrgetter("priority")
@@ -36,11 +38,13 @@ class LockTable:
     """The queues of a node by key.
 
     1. A queue exists only while it has a holder or a waiter. `prefixes` holds those queues that are for a prefix.
-    2. The waiters for a key go by their ranks, except that holders come first, and so can always raise their modes
-       (rule Q7). The waiters for a prefix and for keys under it go by their arrival (rule N18).
+    2. A request is granted when it has no `blockers`, and no waiter with a lower place holds it back (rule Q7).
+       `try_in_order` applies that to a request that arrives, and `_serve` to those that wait. The waiters for a prefix
+       and for keys under it go by their arrival instead (rule N18).
     3. `_contended` holds the keys whose queues have waiters. Each is examined again when a lock on it, or on any
        prefix, is released. A waiter for a prefix is examined by `expire`, since that visits all keys.
     4. `packers` holds the owners that have packed keys. No queue lists them as holders of those.
+    5. `writes` holds the owners that are waiting writes. They keep their places between requests, until they expire.
     """
 
     def __init__(self) -> None:
@@ -49,9 +53,10 @@ class LockTable:
         self.weight = 0  # the total of the owners' weights
         self.prefixes: dict[bytes, Queue] = {}
         self.packers: dict[Owner, None] = {}
+        self.writes: dict[Owner, WaitingWrite] = {}
         self._prefix_lengths: dict[int, int] = {}  # the number of `prefixes` of each length
         self._contended: dict[bytes, None] = {}
-        self._protected: dict[Owner, bytes] = {}  # the turns that have been protected, with their keys
+        self._protected: dict[Owner, bytes] = {}  # the turns that are protected, with their keys
         self._arrivals = 0
 
     def owner(self, owner_id: bytes, priority: int) -> Owner:
@@ -60,11 +65,6 @@ class LockTable:
         if owner is None:
             owner = self.owners[owner_id] = Owner(owner_id, priority)
         return owner
-
-    def new_owner_id(self) -> bytes:
-        """Return an id for an owner that no client names. It belongs to no process."""
-        self._arrivals += 1
-        return self._arrivals.to_bytes(PROCESS_ID_BYTES + 8)
 
     def holders(self, key: bytes) -> dict[Owner, Modes]:
         """Return the modes of each owner that holds a key, in its queue or in a page."""
@@ -80,32 +80,50 @@ class LockTable:
     def blockers(
         self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES, waiter: Waiter | None = None
     ) -> Iterator[Owner]:
-        """Yield the owners for which a request has to wait, possibly with repeats. Without a `waiter`, it is new.
-
-        An owner asks for a prefix once per range, and each time waits for the keys under it. A range can have brought
-        its locked keys to this node since the last request.
-        """
-        refused = conflicts(modes)
-        holders = self.holders(key)
-        is_new = holders.get(owner, NO_MODES) & modes != modes
+        """Yield the owners for which a request has to wait, possibly with repeats. Without a `waiter`, it is new."""
         # A table is locked range by range. If this owner holds one of its rows in another range, a conflicting lock on
         # the table is still waiting there. To wait for that lock here would be a deadlock, so the request passes it.
         # An open writer passes a barrier in the same way (rule N16).
         passed = conflicts(inside) & PREFIX_MODES
-        if is_new and holders:
-            rivals = [each for each in holders.items() if not _is_same_transaction(owner, modes, *each)]
-            yield from _others(rivals, owner, refused, passed)
         arrival = maxsize if waiter is None else waiter.arrival
-        if is_new and modes & PREFIX_MODES and not inside:  # The queue may be waiting for an owner that is inside.
-            yield from _others(_ahead(self._held_up_at(key), arrival), owner, refused, passed)
-        if modes & PREFIX_MODES & ~PREFIX_BARRIER and refused & KEY_MODES and not (waiter and waiter.is_claim):
-            for other in self.owners.values():
-                if other is not owner and _holds_under(other, key, refused & KEY_MODES):
-                    yield other
-        elif is_new and modes & KEY_MODES and self.prefixes:
-            for covering in self._covering(key):
-                yield from _others(covering.holders.items(), owner, refused, passed)
-                yield from _others(_ahead(covering.waiters, arrival), owner, refused, passed)
+        holders = self.holders(key)
+        if holders.get(owner, NO_MODES) & modes != modes:
+            rivals = [each for each in holders.items() if not _is_same_transaction(owner, modes, *each)]
+            if modes & KEY_MODES:
+                rivals += self._prefix_rivals(key, arrival)
+            elif modes & PREFIX_MODES and not inside:  # The queue may be waiting for an owner that is inside.
+                rivals += _ahead(self._held_up_at(key), arrival)
+            yield from _others(rivals, owner, conflicts(modes), passed)
+            if modes & PROTECTION:
+                yield from self._due_writes(owner, key)
+        if modes & PREFIX_MODES & ~PREFIX_BARRIER and not (waiter and waiter.is_claim):
+            yield from self._holders_under(owner, key, conflicts(modes) & KEY_MODES)
+
+    def _prefix_rivals(self, key: bytes, arrival: int) -> list[tuple[Owner, Modes]]:
+        """Return the holders of a key's prefixes, and the earlier waiters for those (rule N18)."""
+        rivals: list[tuple[Owner, Modes]] = []
+        for covering in self._covering(key) if self.prefixes else ():
+            rivals += covering.holders.items()
+            rivals += _ahead(covering.waiters, arrival)
+        return rivals
+
+    def _holders_under(self, owner: Owner, prefix: bytes, modes: Modes) -> Iterator[Owner]:
+        """Yield the other owners that hold a key under a prefix in one of `modes`.
+
+        An owner asks for a prefix once per range, and each time waits for these. A range can have brought its locked
+        keys to this node since the last request.
+        """
+        for other in self.owners.values() if modes else ():
+            if other is not owner and _holds_under(other, prefix, modes):
+                yield other
+
+    def _due_writes(self, owner: Owner, key: bytes) -> Iterator[Owner]:
+        """Yield the writes that go before a protected turn, unless they wait for its transaction already (rule Q4)."""
+        protected = [key for each, key in self._protected.items() if each.priority == owner.priority]
+        for other, write in self.writes.items():
+            is_ahead = write.is_due and key in write.keys and other.priority != owner.priority
+            if is_ahead and write.keys.isdisjoint(protected):
+                yield other
 
     def _held_up_at(self, prefix: bytes) -> list[Waiter]:
         """Return the waiters for a prefix, and those for keys under it that conflict with its holders."""
@@ -119,23 +137,33 @@ class LockTable:
         self, owner: Owner, key: bytes, modes: Modes, inside: Modes = NO_MODES, waiter: Waiter | None = None
     ) -> bool:
         """Grant a lock if nothing is in its way, and return whether the owner has it."""
-        may_be_blocked = key in self.queues or self.prefixes or self.packers or modes & PREFIX_MODES
+        may_be_blocked = key in self.queues or self.prefixes or self.packers or modes & (PREFIX_MODES | PROTECTION)
         if may_be_blocked and next(self.blockers(owner, key, modes, inside, waiter), None) is not None:
             return False
         self.grant(owner, key, modes)
         return True
 
     def try_in_order(self, owner: Owner, key: bytes, modes: Modes, rank: int, inside: Modes = NO_MODES) -> bool:
-        """Grant like `try_lock`, unless that would pass a conflicting waiter with a lower rank (rule Q7)."""
-        if key in self._contended and not self._is_holder(owner, key, modes):
+        """Grant like `try_lock`, unless that would pass a conflicting waiter with a lower place (rule Q7)."""
+        if key in self._contended and rank != PASSING_RANK and not self._is_holder(owner, key, modes):
             queue = self.queues[key]
             refused = conflicts(modes) & self._ordered_modes(key)
+            place = self._place(owner, key, rank)
             for waiter in queue.waiters if any(_ordering(each) & refused for each in queue.waiting) else ():
-                if waiter.rank > rank:
+                if waiter.place() >= place:
                     break
                 if _ordering(waiter.modes) & refused and waiter.owner is not owner:
                     return False
         return self.try_lock(owner, key, modes, inside)
+
+    def _place(self, owner: Owner, key: bytes, rank: int) -> tuple[int, int]:
+        """Return the rank and the arrival with which an owner waits for a key, or would if it joined now."""
+        for earlier in owner.waiters:
+            if earlier.key == key:
+                return earlier.rank, earlier.arrival
+        if is_newcomer(rank) and key in self._contended:
+            rank = max(rank, self.queues[key].waiters[-1].rank)
+        return rank, self._arrivals + 1
 
     def _is_holder(self, owner: Owner, key: bytes, modes: Modes) -> bool:
         """Return whether an owner holds a key, or its transaction keeps locks out of that key in another way."""
@@ -201,21 +229,22 @@ class LockTable:
         queue.holders[owner] = owner.held[key] = owner.held.get(key, NO_MODES) | modes
         if modes & PROTECTION:
             self._protected[owner] = key
+            for waiter in queue.waiters if self.writes else ():
+                if waiter.modes & WRITE_MODES:
+                    self.writes[waiter.owner].is_due = True
         owner.lowest = min(owner.lowest, key)
         owner.highest = max(owner.highest, after_prefix(key) if modes & PREFIX_MODES else key)
 
     def enqueue(self, waiter: Waiter) -> None:
         """Add a waiter in place of any earlier request of its owner for that key."""
         assert not waiter.signal.is_set, "a waiter joins a queue only once"
+        waiter.rank, waiter.arrival = self._place(waiter.owner, waiter.key, waiter.rank)
         self._arrivals += 1
-        waiter.arrival = self._arrivals
         for earlier in [each for each in waiter.owner.waiters if each.key == waiter.key]:
-            waiter.arrival = earlier.arrival
             self.withdraw(earlier)
-        if not waiter.modes & PREFIX_MODES and self._is_holder(waiter.owner, waiter.key, waiter.modes):
-            waiter.rank = HOLDER_RANK
+        waiter.is_holder = not waiter.modes & PREFIX_MODES and self._is_holder(waiter.owner, waiter.key, waiter.modes)
         queue = self._queue(waiter.key, waiter.modes)
-        insort(queue.waiters, waiter, key=_rank_of)
+        insort(queue.waiters, waiter, key=Waiter.place)
         queue.waiting[waiter.modes] = queue.waiting.get(waiter.modes, 0) + 1
         waiter.owner.waiters.append(waiter)
         self._contended[waiter.key] = None
@@ -266,6 +295,8 @@ class LockTable:
                     owner.weight -= self.queues[key].weight
                     self.weight -= self.queues[key].weight
                 released.append(key)
+                if modes & ~kept_modes & PROTECTION:
+                    del self._protected[owner]
                 if key in self._contended and not modes & PREFIX_MODES:
                     self._serve(key, now)
         self._remove_unused(released)
@@ -303,16 +334,18 @@ class LockTable:
         self.release(owner, list(owner.held), NO_MODES, now)
         assert not owner.weight and not owner.waiters, "a removed owner must be in no queue"
         self.owners.pop(owner.id, None)
-        self._protected.pop(owner, None)
+        if (write := self.writes.pop(owner, None)) is not None:
+            self._serve_each(write.keys, now)
 
     def end_protection(self, priority: int, now: float) -> None:
         """End the protection of a transaction that waits, perhaps for one that it keeps out (rule Q4)."""
         for owner in [each for each in self._protected if each.priority == priority]:
-            self.release(owner, (self._protected.pop(owner),), TURN, now)
+            self.release(owner, (self._protected[owner],), TURN, now)
 
     def expire(self, closed: Iterable[Owner], now: float) -> None:
         """Remove the owners that are `closed` or whose time is up, and examine all waiters again."""
         ended = [each for each in self.owners.values() if now >= each.expires_at and (each.weight or not each.waiters)]
+        ended += [each for each in self.writes if now >= each.expires_at]
         ended += closed
         for waiter in [waiter for owner in ended for waiter in owner.waiters]:
             self.withdraw(waiter)
@@ -333,6 +366,10 @@ class LockTable:
         for key in sorted(self._contended, key=self.prefixes.__contains__):
             self._serve(key, now)
 
+    def _serve_each(self, keys: set[bytes], now: float) -> None:
+        for key in sorted(self._contended.keys() & keys):
+            self._serve(key, now)
+
     def _serve(self, key: bytes, now: float) -> None:
         """Grant a key or prefix to those of its waiters that nothing blocks any more. Their number does not matter."""
         queue = self.queues[key]
@@ -341,11 +378,11 @@ class LockTable:
         position = 0
         while position < len(queue.waiters):
             waiter = queue.waiters[position]
-            if (waiter.rank == HOLDER_RANK or not waiter.modes & refused) and self.try_grant(waiter, now):
+            if (waiter.is_holder or not waiter.modes & refused) and self.try_grant(waiter, now):
                 refused |= conflicts(waiter.modes)
                 continue
             refused |= conflicts(_ordering(waiter.modes)) & ordered
-            if waiter.rank != HOLDER_RANK and all(each & refused for each in queue.waiting):
+            if not waiter.is_holder and all(each & refused for each in queue.waiting):
                 return
             position += 1
 
@@ -424,6 +461,17 @@ class LockTable:
         owners = self.owners.values()
         return any(each.priority != priority and first <= each.highest and each.lowest <= last for each in owners)
 
+    def forget_keys(self, owner: Owner, keys: set[bytes], now: float) -> None:
+        """Let protected turns begin on some keys of a waiting write."""
+        self.writes[owner].keys -= keys
+        self._serve_each(keys, now)
+
+    def end_write_waits(self, priority: int) -> None:
+        """Withdraw a transaction's refused write, because it waits for a lock instead."""
+        owner = self.owners.get(write_owner_id(priority))
+        for waiter in list(owner.waiters) if owner is not None else ():
+            self.withdraw(waiter)
+
     def end_turns(self, writes: Sequence[KeyWrite], priority: int, now: float) -> None:
         """End a transaction's turns on the keys that it has just written (rule Q3)."""
         for write in writes:
@@ -433,8 +481,9 @@ class LockTable:
                     self.remove(owner, now)
 
 
-def _rank_of(waiter: Waiter) -> int:
-    return waiter.rank
+def write_owner_id(name: bytes | int) -> bytes:
+    """Return the owner's id for the writes with a transaction id or a priority. No client's id has that length."""
+    return bytes(PROCESS_ID_BYTES) + (name if isinstance(name, bytes) else name.to_bytes(8))
 
 
 def _ordering(modes: Modes) -> Modes:

@@ -9,16 +9,16 @@ from argosy.node.base.coroutine import Signal
 from argosy.node.base.spans import SpanSet, after_prefix
 from argosy.txn.contention.modes import KEY_MODES, NO_MODES, PREFIX_MODES, Modes
 from argosy.txn.contention.packed_keys import PackedKeys
+from argosy.txn.contention.ranks import HOLDER_RANK
 
 NO_CONNECTION: Final = -1
-HOLDER_RANK: Final = -1  # of a waiter whose transaction already holds the key
 
 
 class Owner(FastStruct, eq=False):
     """A transaction that holds or waits for locks on this node. So is each turn, and each waiting write."""
 
     id: bytes
-    priority: int  # A write with this priority is the owner's own, so the owner's locks do not delay it.
+    priority: int  # It identifies the transaction, whose own locks, turns and writes never delay each other.
     # The owner loses everything when this connection closes, or at `expires_at`.
     conn_id: int = NO_CONNECTION
     expires_at: float = 0.0
@@ -61,18 +61,33 @@ class Owner(FastStruct, eq=False):
 
 
 class Waiter(FastStruct, eq=False):
-    """A request that waits for one key or prefix."""
+    """A request that waits for one key or prefix. `owner` says who waits, and `place` where it stands."""
 
     owner: Owner
     key: bytes
     modes: Modes
-    rank: int  # Waiters with a lower rank are served first.
+    rank: int  # It is fixed when the owner joins the queue, and its repeated requests inherit it.
     seconds: float  # Once the lock is granted, it lasts for at least this long.
     inside: Modes = NO_MODES  # as in `LockKeys`
     signal: Signal = field(default_factory=Signal)  # It is set when the waiter leaves its queue, `granted` or not.
     granted: bool = False
     is_claim: bool = False  # as for `ClaimPrefix`
-    arrival: int = maxsize  # its place among all waiters of the node, once it has joined a queue (rule N18)
+    arrival: int = maxsize  # It counts all waiters of the node, and is fixed and inherited like `rank`.
+    is_holder: bool = False  # whether its transaction already holds the key
+
+    def place(self) -> tuple[int, int]:
+        """Return the value by which the waiters for a key are sorted (rule Q7)."""
+        return HOLDER_RANK if self.is_holder else self.rank, self.arrival
+
+
+class WaitingWrite(FastStruct, eq=False):
+    """A write that a lock or a protected turn has held up. It outlasts the requests that repeat the write."""
+
+    keys: set[bytes] = field(default_factory=set)
+    is_due: bool = False  # It has waited for a protected turn, so no further one begins on its `keys` (rule Q4).
+    # The id of its latest prewrite, once a turn has refused one. Another range can refuse the next round, so the write
+    # then stays due until that id has committed.
+    txn_id: bytes = b""
 
 
 class Queue(FastStruct, eq=False):
@@ -80,5 +95,5 @@ class Queue(FastStruct, eq=False):
 
     weight: int  # the room that each holder takes
     holders: dict[Owner, Modes] = field(default_factory=dict)
-    waiters: list[Waiter] = field(default_factory=list)  # in the order of their ranks
+    waiters: list[Waiter] = field(default_factory=list)  # in the order of their places
     waiting: dict[Modes, int] = field(default_factory=dict)  # the number of waiters for each set of modes

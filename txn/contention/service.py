@@ -50,13 +50,15 @@ from argosy.txn.contention.messages import (
     GetRival,
     TurnResponse,
 )
-from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, PROTECTION, TURN
+from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, PROTECTION, SHARE, TURN, Modes
 from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
-from argosy.txn.contention.records import HOLDER_RANK, Owner, Waiter
+from argosy.txn.contention.ranks import PASSING_RANK, kept_rank
+from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.contention.rivals import Rivals
 from argosy.txn.contention.room import LOCK_BYTES, OWNERS_MAX, LockLimits, has_room
 from argosy.txn.contention.wait_graph import WaitGraph
+from argosy.txn.evaluation.sorted_writes import keys_to_check
 from argosy.txn.protocol.replies import PRESENT, KeysChecked, ReadResponse
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.read import ReadRequest
@@ -65,7 +67,6 @@ WAITERS_MAX: Final = 8_192
 SINGLE_LOCKS_MAX: Final = 16_384  # An owner with this many locks gets all further keys in pages (rule N10).
 SWEEP_SECONDS: Final = 0.05  # the interval between checks for expired owners and for waiters of lost ranges
 READ_SECONDS: Final = 0.1  # A slower read for a turn, such as one that meets an intent, is left to the client.
-PASSING_RANK: Final = HOLDER_RANK - 1  # of a request that may not wait, and so passes all waiters
 AT_LIMIT: Final = Refused("too many transactions hold or wait for locks on this node", retryable=True)
 TAKING_OVER: Final = Busy("the range's leader is taking over the locks of the previous one")
 NOT_YET: Final = TurnResponse(granted=False, contended=True, read=None)
@@ -191,6 +192,7 @@ class LockService:
         self.table.enqueue(waiter)
         if not waiter.modes & TURN:
             self.table.end_protection(waiter.owner.priority, store.now)
+            self.table.end_write_waits(waiter.owner.priority)
         if store.admission.total:
             store.admission.completed.append(request)  # Waiters must not crowd out the holder's requests.
         self.waiting[waiter] = gate
@@ -264,9 +266,7 @@ class LockService:
             self.ranking.record(key, 1, 0.0, self._store.now)
         reply = None
         if message.read:
-            reply = yield Send(
-                LOCAL_NODE, request.group_id, request.range_version, ReadRequest((key,), 0), READ_SECONDS
-            )
+            reply = yield from _read_granted(_read(request, ReadRequest((key,), 0), READ_SECONDS), (key,), modes, gate)
         queue = self.table.queues.get(key)
         is_contended = must_wait or (queue is not None and bool(queue.waiters))
         return TurnResponse(True, is_contended, reply if type(reply) is ReadResponse else None)
@@ -377,7 +377,12 @@ class LockService:
             return (yield from self._lock_page(request, message, gate, owner, fits))
         if message.limit:
             free = (key for key in keys if table.try_lock(owner, key, message.modes, message.inside))
-            return (yield from self._check(request, message, tuple(islice(free, message.limit)), waited=False))
+            return (yield from self._check(request, message, gate, tuple(islice(free, message.limit)), waited=False))
+        return (yield from self._lock_each(request, message, gate, owner))
+
+    def _lock_each(self, request: Request, message: LockKeys, gate: RangeGate, owner: Owner) -> Coro[Message]:
+        """Lock the keys one after the other, and wait for those that are not free."""
+        table, keys = self.table, message.keys
         deadline = self._store.now + message.wait_seconds
         waited = False
         inside = message.inside
@@ -388,10 +393,11 @@ class LockService:
                 waiter = Waiter(owner, key, message.modes, rank, LOCK_SECONDS, inside)
                 if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
                     return reply
+                rank = kept_rank(rank)
             inside |= message.modes
         if message.returns_value:
-            return _with_value((yield _read(request, keys[0])), is_locked=True, waited=waited)
-        return (yield from self._check(request, message, keys, waited))
+            return _with_value((yield from _read_value(request, message, gate)), is_locked=True, waited=waited)
+        return (yield from self._check(request, message, gate, keys, waited))
 
     def _ending_blockers(self, message: LockKeys, machine: RangeStateMachine) -> list[Owner]:
         """Return the blockers whose clients may already know that they have committed (rule X7).
@@ -450,8 +456,9 @@ class LockService:
                 inside |= modes if count else NO_MODES
             rest = rest[count + 1 :]
             if blocked is not None:  # A contended key gets its lock in any case, so that its waiters stay in order.
+                rank = kept_rank(message.rank) if waited else message.rank
                 waited = True
-                waiter = Waiter(owner, blocked, modes, message.rank, LOCK_SECONDS, inside)
+                waiter = Waiter(owner, blocked, modes, rank, LOCK_SECONDS, inside)
                 if (reply := (yield from self._wait_for_lock(request, message, gate, waiter, deadline))) is not None:
                     return reply
                 inside |= modes
@@ -459,8 +466,8 @@ class LockService:
         if not fits and not owner.weight and not owner.waiters:
             owner.expires_at = self._store.now + SWEEP_SECONDS
         if message.returns_value:
-            return _with_value((yield _read(request, keys[0])), is_locked=is_held, waited=waited)
-        reply = yield from self._check(request, message, keys, waited)
+            return _with_value((yield from _read_value(request, message, gate)), is_locked=is_held, waited=waited)
+        reply = yield from self._check(request, message, gate, keys, waited)
         if is_held or not isinstance(reply, KeysLocked):
             return reply
         return reply.replace(states=bytes([each if each == SKIPPED else each | NO_ROOM for each in reply.states]))
@@ -472,7 +479,7 @@ class LockService:
         table = self.table
         owner = waiter.owner
         if message.returns_value:  # PostgreSQL does not see a row that is still being inserted, and so does not wait.
-            found = _with_value((yield _read(request, waiter.key)), is_locked=False, waited=False)
+            found = _with_value((yield _read(request, ReadRequest(message.keys, 0))), is_locked=False, waited=False)
             if not isinstance(found, LockedAndRead) or found.value is None:
                 return found
             if not gate.is_current or table.owners.get(owner.id) is not owner:
@@ -493,12 +500,14 @@ class LockService:
         )
         return LockBlocked(waiter.key, tuple(islice(parties, BLOCKERS_MAX)))
 
-    def _check(self, request: Request, message: LockKeys, locked: tuple[bytes, ...], waited: bool) -> Coro[Message]:
+    def _check(
+        self, request: Request, message: LockKeys, gate: RangeGate, locked: tuple[bytes, ...], waited: bool
+    ) -> Coro[Message]:
         """Return the reply for the keys that were locked, with their states at a timestamp that is fetched now."""
         checked = KeysChecked(0, bytes(len(locked)))
         if locked and message.since_ts:
             query = CheckKeys(locked, (message.since_ts,) * len(locked), 0)
-            reply: Message | None = yield Send(LOCAL_NODE, request.group_id, request.range_version, query, POLL_SECONDS)
+            reply = yield from _read_granted(_read(request, query), locked, message.modes, gate)
             if not isinstance(reply, KeysChecked):
                 return reply or Busy("the locked keys could not be read in time")
             checked = reply
@@ -528,13 +537,33 @@ def _has_unfinished_write(machine: RangeStateMachine, key: bytes) -> bool:
     return undecided_intent is not None or key in machine.active_leader_state.in_flight
 
 
-def _read(request: Request, key: bytes) -> Send:
-    """Return the instruction that reads a key of the request's range, at a timestamp that is fetched then."""
-    return Send(LOCAL_NODE, request.group_id, request.range_version, ReadRequest((key,), 0), POLL_SECONDS)
+def _read(request: Request, query: CheckKeys | ReadRequest, seconds: float = POLL_SECONDS) -> Send:
+    """Return the instruction that reads keys of the request's range, at a timestamp that is fetched then."""
+    return Send(LOCAL_NODE, request.group_id, request.range_version, query, seconds)
+
+
+def _read_granted(read: Send, keys: Sequence[bytes], modes: Modes, gate: RangeGate) -> Coro[Message | None]:
+    """Run the `_read` of keys that were just granted in `modes`, so that it sees their newest versions (rule N2).
+
+    The read waits for the writes that were admitted before the grant, but another range can push their commit above the
+    read's timestamp. A second timestamp lies above that commit, and the lock or the protection admits no further one.
+    """
+    reply: Message | None = yield read
+    if isinstance(reply, (KeysChecked, ReadResponse)) and modes & (SHARE | PROTECTION) and gate.is_current:
+        mvcc, read_ts = gate.machine.mvcc, reply.read_ts
+        for key in keys_to_check(mvcc, keys, read_ts + 1):
+            if any(mvcc.history(encode_key(key), TIMESTAMP_MAX, read_ts, cut=True)):
+                reply = yield read
+                break
+    return reply
+
+
+def _read_value(request: Request, message: LockKeys, gate: RangeGate) -> Coro[Message | None]:
+    return _read_granted(_read(request, ReadRequest(message.keys, 0)), message.keys, message.modes, gate)
 
 
 def _with_value(read: Message | None, is_locked: bool, waited: bool) -> Message:
-    """Return the reply to `LockAndRead`, given the result of `_read`."""
+    """Return the reply to `LockAndRead`, given the result of its read."""
     if not isinstance(read, ReadResponse):
         return read or Busy("the locked key could not be read in time")
     value = read.values[0]

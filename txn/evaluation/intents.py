@@ -217,6 +217,8 @@ def resolve_intents(
 
     A key without an intent of its transaction has already been resolved.
     """
+    if machine.leader_state is not None and machine.leader_state.write_gate is not None:
+        machine.leader_state.write_gate.on_resolved(txn_ids, key_commit_ts)
     wake_tokens: list[Hashable] = []
     count, txn_id = len(keys), txn_ids[:TXN_ID_BYTES]
     is_large_commit = count >= SORTED_WRITES_MIN and min(key_commit_ts) == max(key_commit_ts) > 0

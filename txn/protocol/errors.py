@@ -29,6 +29,7 @@ class Aborted(ArgosyError):
     """
 
     is_blocked = False  # whether the commit met a lock or an intent on `key`, and not a change
+    is_behind_turn = False  # whether it met a protected turn there, after which its writes are next (rule Q4)
     space = b""  # the first byte of the range key of `key`, if a commit has reported that
 
     def __init__(self, why: str, key: bytes | None = None) -> None:
@@ -43,14 +44,18 @@ class Deadlock(Aborted):
     `process_ids` names the members of the cycle that are PostgreSQL connections, and has a 0 for any other.
     """
 
-    def __init__(self, key: bytes, process_ids: tuple[int, ...] = ()) -> None:
-        super().__init__(f"transaction aborted by a deadlock while it waited for key {key!r}; retry it", key)
+    def __init__(self, key: bytes, process_ids: tuple[int, ...] = (), name: str = "") -> None:
+        name = name or f"key {key!r}"
+        super().__init__(f"transaction aborted by a deadlock while it waited for {name}; retry it", key)
         self.process_ids = process_ids
 
 
 @public
 class LockTimeout(ArgosyError):
-    """Another transaction held the lock on `key` for longer than the timeout. Nothing was written."""
+    """Another transaction held the lock on `key` for longer than the timeout.
+
+    Nothing was written. The transaction stays open with the locks that it had before, and `run` does not retry it.
+    """
 
     def __init__(self, why: str, key: bytes = b"") -> None:
         super().__init__(why)

@@ -252,9 +252,14 @@ class KeysChecked(Message, frozen=True, tag=Tag.KEYS_CHECKED):
     states: bytes
 
 
-def locked_by_lock(key: bytes) -> Locked:
-    """Return the refusal of a write by a lock (rule N3). It names no transaction."""
-    return Locked(Intent(key, bytes(TXN_ID_BYTES), 0, 0, 0, key, (), False))
+def locked_by_lock(key: bytes, turn_priority: int = 0) -> Locked:
+    """Return the refusal of a write by a lock (rule N3), or by the protected turn with `turn_priority`."""
+    return Locked(Intent(key, bytes(TXN_ID_BYTES), 0, turn_priority, 0, key, (), False))
+
+
+def is_turn(intent: Intent) -> bool:
+    """Return whether the intent of a `Locked` reply stands for a turn after which the prewrite is next (rule Q4)."""
+    return is_lock(intent) and intent.priority > 0
 
 
 def is_lock(intent: Intent) -> bool:

@@ -79,6 +79,8 @@ class TurnChecker:
             return  # A new turn is just beginning.
         if any(not each & TURN for each in self._endpoint.service.table.holders(message.key).values()):
             return  # A protected turn waits for a lock or a write.
+        if any(message.key in each.keys for each in self._endpoint.service.table.writes.values()):
+            return  # It also waits for a write that is on its way back.
         holder, began_at = self._last_turns[message.key]
         if self._store.now > began_at + holder.seconds:
             raise Violation(f"{message} still waits {self._store.now - began_at:.2f} s after {holder} got its turn")

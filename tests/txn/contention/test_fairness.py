@@ -195,7 +195,7 @@ def test_protected_retry_that_waits_for_a_lock_does_not_stall_its_holder(how, no
             if how == "lock":
                 await tx.get(KEYS[1], for_update=True)
             if len(attempts) < 3:
-                await cluster.run_for(0.6)
+                await cluster.run_for(0.2)
                 await db.put(KEYS[0], "0")
                 await db.get(KEYS[0])  # The commit must then validate its reads.
             for key in KEYS[: 1 if len(attempts) < 3 else 2]:

@@ -1,4 +1,4 @@
-"""The waits and barriers by which a commit with dependencies gets past other writers (rules N3 and N16)."""
+"""The waits and barriers by which a commit gets past other writers (rules N3, N16 and Q4)."""
 
 from copy import copy
 from typing import Final
@@ -34,7 +34,7 @@ class CommitBackoff:
         """Give the next round a better chance than the one that has ended with `failure`."""
         state = self._transaction.state
         self._failures += 1
-        if failure.is_blocked:
+        if failure.is_blocked and not failure.is_behind_turn:
             yield from _wait_for_lock(self._transaction, failure)
         is_large = state.writes.is_large or bool(state.reads.key_spans)
         is_starving = is_large or self._router.now() > self._failing_since + STARVING_SECONDS

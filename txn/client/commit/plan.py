@@ -77,7 +77,7 @@ class CommitProtocol(Enum):
 
 
 def has_dependencies(state: TxnState) -> bool:
-    """Return whether the attempt depends on more than its read set. Only then can an aborted round be repeated."""
+    """Return whether the attempt depends on more than its read set."""
     return state.locks is not None or state.terms.revalidation is not None
 
 
@@ -142,8 +142,12 @@ def _is_small(commit_set: CommitSet) -> bool:
 
 
 def may_repeat(state: TxnState, error: Aborted) -> bool:
-    """Return whether a commit whose round was aborted can succeed on a newer snapshot."""
-    if not has_dependencies(state) or state.phase is not SENDING:  # An earlier error is that of a dependency.
+    """Return whether a commit whose round was aborted can succeed after a turn, or on a newer snapshot."""
+    if state.phase is not SENDING:  # An earlier error is that of a dependency.
+        return False
+    if error.is_behind_turn and not state.terms.aborts_at_lock:
+        return True
+    if not has_dependencies(state):
         return False
     if state.is_read_committed or (error.is_blocked and state.waits_for_locks):
         return True

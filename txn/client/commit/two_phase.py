@@ -209,7 +209,8 @@ class TwoPhaseSender:
         if may_know_key and self.commit_set.find_conflict:
             reply = yield Send(node, 0, 0, GetConflictKey(self.submission.txn_id), RPC_TIMEOUT_SECONDS)
             if type(reply) is ConflictKeyResponse and reply.key is not None:
-                return Failed(blocked_error(reply.key))
+                error = blocked_error(reply.key)
+                error.is_behind_turn = reply.is_turn
         return Failed(error)
 
     def _timed_out(self) -> Failed:

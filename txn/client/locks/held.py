@@ -43,6 +43,7 @@ from argosy.txn.contention.modes import (
     Modes,
     conflicts,
 )
+from argosy.txn.contention.ranks import newcomer_rank
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 from argosy.txn.protocol.errors import LockTimeout, Unavailable
 from argosy.txn.protocol.replies import CHANGED, PRESENT
@@ -393,7 +394,7 @@ class HeldLocks:
             is_firm=True,
             limit=demand.limit,
             wait_seconds=POLL_SECONDS if demand.wait else 0.0,
-            rank=(self._locker.rank or router.latest_ts) if demand.modes & KEY_MODES else router.latest_ts,
+            rank=(self._locker.rank if demand.modes & KEY_MODES else 0) or newcomer_rank(router.latest_ts),
             since_ts=(state.start_ts or TIMESTAMP_MAX) if demand.modes & KEY_MODES else 0,
         )
 

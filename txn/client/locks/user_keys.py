@@ -1,7 +1,6 @@
 """The locking read of the key-value API."""
 
 from hashlib import blake2b
-from typing import Final
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import LOCK_MARKS
@@ -11,9 +10,8 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import UPDATE
 from argosy.txn.contention.room import NO_ROOM_MESSAGE
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
-from argosy.txn.protocol.errors import BadInput, Unavailable
-
-MARK_KEY_BYTES: Final = 160  # A mark's key has this much of the user's key, so that a role's prefix covers both.
+from argosy.txn.protocol.errors import BadInput, Deadlock, LockTimeout, Unavailable
+from argosy.txn.protocol.key_names import MARK_DIGEST_BYTES, MARK_KEY_BYTES
 
 
 def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]:
@@ -29,13 +27,17 @@ def get_for_update(transaction: KvTransaction, key: bytes) -> Coro[bytes | None]
         locker = Locker(transaction.database)
         locker.timeout = state.timeout
         state.use_locker(locker)
-    mark = LOCK_MARKS + key[:MARK_KEY_BYTES] + blake2b(key, digest_size=16).digest()
+    mark = LOCK_MARKS + key[:MARK_KEY_BYTES] + blake2b(key, digest_size=MARK_DIGEST_BYTES).digest()
     unread = [each for each in (range_key, mark) if each not in state.reads.keys]
     locks = locks_of(transaction)
     if len(locks.wanted) >= 2 * TRANSACTION_KEYS_MAX and range_key not in locks.wanted:
         raise BadInput(f"transaction too large: it can lock at most {TRANSACTION_KEYS_MAX} keys")
     position = locks.position
-    acquired = yield from locks.acquire((range_key, mark), UPDATE, needs_record=True)
+    try:
+        acquired = yield from locks.acquire((range_key, mark), UPDATE, needs_record=True)
+    except (LockTimeout, Deadlock) as error:
+        error.key = key  # The wait may have been for the mark.
+        raise
     if acquired.lacks_room:
         locks.restore(position)
         raise Unavailable(f"{NO_ROOM_MESSAGE}; lock fewer keys in one transaction")

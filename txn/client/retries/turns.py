@@ -49,6 +49,7 @@ class Turns:
         self._joined: list[bytes] = []
         self._seconds = TURN_SECONDS_MIN
         self._started_at = 0.0  # when the attempt got its turns
+        self._ready_at = 0.0  # when the attempt began its commit, or 0
         self._protect = False
         self._has_all_turns = True
 
@@ -69,6 +70,11 @@ class Turns:
         if queue_key is None:
             return False
         self._protect = self._protect or queue_key in self._joined
+        # A wait for a lock on another node does not end the protection, so that of a transaction with locks is brief.
+        seconds_max = TURN_SECONDS_MIN if self._protect and state.terms.is_fresh else TURN_SECONDS_MAX
+        if self._outlasts(seconds_max):
+            self._keys, self._protect = [], False
+            return False
         if self._protect and queue_key[1:] != key:  # A turn on the start of a span keeps no writer of its keys out.
             self._keys.insert(0, queue_key[:1] + key)
         kept = [each for each in self._keys if each in state.writes or _has_read(state, each, self._protect)]
@@ -78,22 +84,29 @@ class Turns:
             [each for each in state.writes.recent if each in state.reads.keys] if failures > 1 and is_small else []
         )
         self._set_keys([queue_key, *kept, *self._hinted_keys(state), *updated])
-        if self._protect and state.terms.is_fresh:  # A wait for a lock on another node does not end the protection.
-            self._seconds = TURN_SECONDS_MIN
+        self._seconds = min(self._seconds, seconds_max)
         return self._has_all_turns
+
+    def note_ready(self) -> None:
+        """Note that the attempt begins its commit, whose waits say nothing about the length of the next attempt."""
+        self._ready_at = self._router.now()
+
+    def _outlasts(self, seconds: float) -> bool:
+        """Return whether the last attempt would have outlasted a turn of this length, which would only delay others."""
+        return self._started_at > 0 and (self._ready_at or self._router.now()) - self._started_at > seconds
 
     def should_defer(self, state: TxnState) -> bool:
         """Return whether the attempt would overtake others on a contended key, and if so choose the retry's turns."""
         missing = [key for key in self._hinted_keys(state) if key not in self._keys]
         if not missing or len(self._keys) >= TURN_KEYS_MAX or not self._has_all_turns:
             return False
-        if self._started_at and self._router.now() - self._started_at > TURN_SECONDS_MAX:
-            return False  # No turn would be long enough.
+        if self._outlasts(TURN_SECONDS_MAX):
+            return False
         self._set_keys([*self._keys, *missing])
         if state.before_snapshot is None:
             return True
         if not state.priority:  # The attempt has only added, so its commit takes the turns before its snapshot.
-            state.assign_priority(self._router.latest_ts)  # A random part would shuffle the queue of adds (rule Q6).
+            state.assign_priority()
         return False
 
     def _hinted_keys(self, state: TxnState) -> list[bytes]:
@@ -129,7 +142,7 @@ class Turns:
             self._follow_hint(state, first_read)
         if self._joined and (len(self._keys) > 1 or self._joined != self._keys):
             yield from self.leave_queues()
-        self._priority = state.priority
+        self._priority, self._ready_at = state.priority, 0.0
         deadline, position, waited = self.deadline or router.now() + state.timeout, 0, False
         while position < len(self._keys) and router.now() < deadline:
             response = yield from self._poll(position, first_read, waited)

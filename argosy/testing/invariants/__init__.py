@@ -6,6 +6,7 @@
     step_bytes.py          a step reads a bounded number of bytes of stored values
     watch_replies.py       no version appears at or below a resolved timestamp, and closed watches are freed
     turns.py               queues on contended keys serve the oldest first, make progress and are bounded
+    promises.py            no write passes a lock, waiters keep their order, and a write waits for one turn at most
     relays.py              relayed timestamps are fresh and unique
     rules.py               no replica is requested against a placement rule, and the rules come to be met
     waves.py               waves hold back replies and entries only for a bounded time

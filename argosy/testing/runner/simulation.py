@@ -48,6 +48,7 @@ from argosy.testing.invariants.convergence import (
 )
 from argosy.testing.invariants.durability_leases import DurabilityLeaseChecker, ObservedStore
 from argosy.testing.invariants.preconditions import PreconditionChecker
+from argosy.testing.invariants.promises import PromiseChecker
 from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.invariants.relays import RelayChecker
 from argosy.testing.invariants.rest import check_rest
@@ -493,6 +494,7 @@ class Simulation:
         if self._watch_checker is not None:
             self._watch_checker.attach(store)
             TurnChecker(store).attach()
+            PromiseChecker(store).attach()
             store.step = check_step_bytes(node, store.step)  # type: ignore[method-assign]
         self._lower_lock_limits(store.hooks.services[LockKeys])
         self.durability_checker.attach(node, store)

@@ -18,7 +18,7 @@ from argosy.loading import PlainImporter
 if TYPE_CHECKING:
     from argosy.runtime.entry import DatabaseContext
     from argosy.testing import AsyncSimulatedCluster, SimulatedCluster
-    from argosy.testing.controls import NodeLabels
+    from argosy.testing.controls import Network, NodeLabels
 
 SEED_KEY: "pytest.StashKey[int]" = pytest.StashKey()
 
@@ -30,12 +30,12 @@ class ClusterFactory:
         self.seed = seed
 
     def __call__(
-        self, nodes: int = 3, *, labels: "NodeLabels | None" = None
+        self, nodes: int = 3, *, labels: "NodeLabels | None" = None, network: "Network" = "calm"
     ) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
         """Return a simulated cluster for `with`, or for `async with` under trio. See `argosy.testing.cluster`."""
         from argosy import testing
 
-        return testing.cluster(nodes, self.seed, labels=labels)
+        return testing.cluster(nodes, self.seed, labels=labels, network=network)
 
     def run[T](
         self,
@@ -44,11 +44,12 @@ class ClusterFactory:
         nodes: int = 3,
         library: Literal["trio", "asyncio"] = "trio",
         labels: "NodeLabels | None" = None,
+        network: "Network" = "calm",
     ) -> T:
         """Run the async function `main` against a simulated cluster. See `argosy.testing.run`."""
         from argosy import testing
 
-        return testing.run(main, nodes=nodes, seed=self.seed, library=library, labels=labels)
+        return testing.run(main, nodes=nodes, seed=self.seed, library=library, labels=labels, network=network)
 
 
 @pytest.fixture

@@ -54,7 +54,7 @@ from argosy.runtime.aio.host import running_library
 from argosy.runtime.entry import DatabaseContext
 from argosy.testing.async_cluster import AsyncSimulatedCluster
 from argosy.testing.checkers.history import Violation
-from argosy.testing.controls import NodeLabels
+from argosy.testing.controls import Network, NodeLabels
 from argosy.testing.sync_cluster import SimulatedCluster, open_sync_cluster
 lazy from argosy.testing.asyncio_cluster import run_under_asyncio
 lazy from argosy.testing.controls import ReadyCluster
@@ -64,7 +64,7 @@ __all__ = ["AsyncSimulatedCluster", "SimulatedCluster", "Violation", "cluster", 
 
 
 def cluster(
-    nodes: int = 3, seed: int = 0, *, labels: NodeLabels | None = None
+    nodes: int = 3, seed: int = 0, *, labels: NodeLabels | None = None, network: Network = "calm"
 ) -> "DatabaseContext[SimulatedCluster, AsyncSimulatedCluster]":
     """Return a simulated in-process cluster. Enter it with `with` or, under trio, with `async with`.
 
@@ -72,7 +72,8 @@ def cluster(
     `run_for`, or until the database responds. Under an ordinary `trio.run`, `trio.sleep` and timeouts take real time,
     during which the cluster is frozen. Use `run` to simulate them too.
 
-    `labels` gives nodes the labels that placement rules refer to, as in `{1: {"region": "eu"}}`.
+    `labels` gives nodes the labels that placement rules refer to, as in `{1: {"region": "eu"}}`. A calm `network`
+    delivers a message in about 1 ms, and rarely in up to 80 ms. With "random", the seed may choose a slower one.
 
     Raises `Violation` at the end of the block if the database broke a guarantee, unless the block itself raised.
     `async with` raises RuntimeError under asyncio, whose running loop the simulator cannot control; use `run` there.
@@ -84,9 +85,9 @@ def cluster(
                 "`async with` on a simulated cluster works only under trio, because asyncio needs a simulated event "
                 'loop; call argosy.testing.run(main, library="asyncio") from a function that is not async'
             )
-        return open_async_cluster(ReadyCluster(nodes, seed, labels))
+        return open_async_cluster(ReadyCluster(nodes, seed, labels, network))
 
-    return DatabaseContext(lambda: open_sync_cluster(nodes, seed, labels), asynchronous)
+    return DatabaseContext(lambda: open_sync_cluster(nodes, seed, labels, network), asynchronous)
 
 
 def run[T](
@@ -96,6 +97,7 @@ def run[T](
     seed: int = 0,
     library: Literal["trio", "asyncio"] = "trio",
     labels: NodeLabels | None = None,
+    network: Network = "calm",
 ) -> T:
     """Run `main(cluster)` under trio or asyncio, entirely in simulated time, and return its result.
 
@@ -110,9 +112,9 @@ def run[T](
     if running_library() is not None:
         raise RuntimeError("argosy.testing.run starts its own event loop; call it from a function that is not async")
     if library == "asyncio":
-        return run_under_asyncio(main, nodes, seed, labels)
+        return run_under_asyncio(main, nodes, seed, labels, network)
     try:
-        return run_with_virtual_clock(main, nodes, seed, labels)
+        return run_with_virtual_clock(main, nodes, seed, labels, network)
     except RuntimeError as error:
         if "no running event loop" in str(error):
             error.add_note('To run an asyncio program, pass library="asyncio" to argosy.testing.run.')

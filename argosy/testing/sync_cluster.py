@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from argosy.api.arguments import BytesOrStr, as_bytes
 from argosy.api.sync import Database
 from argosy.node.base.clock import Duration, to_seconds
-from argosy.testing.controls import ClusterControls, NodeLabels, ReadyCluster, require_positive, split_at
+from argosy.testing.controls import ClusterControls, Network, NodeLabels, ReadyCluster, require_positive, split_at
 
 
 class SimulatedCluster(ClusterControls):
@@ -40,9 +40,11 @@ class SimulatedCluster(ClusterControls):
 
 
 @contextmanager
-def open_sync_cluster(nodes: int, seed: int, labels: NodeLabels | None = None) -> Iterator[SimulatedCluster]:
+def open_sync_cluster(
+    nodes: int, seed: int, labels: NodeLabels | None = None, network: Network = "calm"
+) -> Iterator[SimulatedCluster]:
     """Open a cluster with the sync API. The final checks may raise `Violation`, unless the block itself raised."""
-    ready_cluster = ReadyCluster(nodes, seed, labels)
+    ready_cluster = ReadyCluster(nodes, seed, labels, network)
     try:
         yield SimulatedCluster(ready_cluster)
         ready_cluster.finish()

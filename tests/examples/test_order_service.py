@@ -108,7 +108,7 @@ def run_shop(seed, monkeypatch):
         return cluster.now, [order_id for (order_id,) in rows]
 
     monkeypatch.setattr(background, "pack", pack)
-    result = argosy.testing.run(main, seed=seed, library="asyncio")
+    result = argosy.testing.run(main, seed=seed, library="asyncio", network="random")
     assert packed[ORDERS[0]] > MAX_DELIVERIES
     return result
 

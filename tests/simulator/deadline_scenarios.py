@@ -21,7 +21,7 @@ DAY = 86_400
 
 @contextmanager
 def open_cluster(count, seed):
-    with argosy.testing.cluster(nodes=count, seed=seed) as cluster:
+    with argosy.testing.cluster(nodes=count, seed=seed, network="random") as cluster:
         simulation = cluster._ready_cluster.cluster.build_store.__self__
         simulation.settings = replace(simulation.settings, is_embedded=True)
         yield cluster, cluster.database, simulation.cluster.nodes

@@ -137,6 +137,6 @@ class Scenario:
 def bound_lateness(seed):
     with (
         patch.multiple(simulation, random_link_model=lambda _: LAN, SLOWNESS=(1.0,)),
-        argosy.testing.cluster(nodes=5, seed=seed) as cluster,
+        argosy.testing.cluster(nodes=5, seed=seed, network="random") as cluster,
     ):
         Scenario(cluster, seed).run()

@@ -106,7 +106,7 @@ def test_direct_reads_agree_with_real_time_under_faults():
 @pytest.fixture
 def cluster():
     """Return a cluster whose only range shares no node with the placement driver."""
-    with argosy.testing.cluster(nodes=6, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=6, seed=1, network="random") as cluster:
         db = cluster.database
         db.runner.run(move_range_apart(db._core, set(cluster.nodes)))
         yield cluster

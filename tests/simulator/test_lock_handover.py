@@ -93,7 +93,7 @@ def test_orderly_moves_and_stops_lose_no_lock(seed, keys, is_locked_first):
                 tx.put(key, "holder")
         assert await db.get_many(list(keys)) == [b"rival"] * len(keys)
 
-    argosy.testing.run(main, seed=seed)
+    argosy.testing.run(main, seed=seed, network="random")
 
 
 def test_a_cluster_without_locks_takes_none_over(monkeypatch):
@@ -110,5 +110,5 @@ def test_a_cluster_without_locks_takes_none_over(monkeypatch):
             await cluster.database.put("a", "value")
 
     monkeypatch.setattr(Dispatcher, "dispatch", counting)
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")
     assert requests and not requests[TakeOverLocks] and not requests[ListLocks]

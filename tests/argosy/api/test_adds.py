@@ -31,7 +31,7 @@ def two_ranges(is_older=False):
     with pytest.MonkeyPatch.context() as patch:
         for module in (simulation, sim_cluster, wiring) if is_older else ():
             patch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, SAFE_DEFAULTS_VERSION - 1))
-        with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
             cluster.split("n")
             yield cluster
 
@@ -279,7 +279,7 @@ def test_add_of_another_task_while_the_commit_reads_the_sums_is_committed():
             asyncio.get_running_loop().call_later(0.1, tx.add, "b")
         assert await db.get_many(["a", "b"]) == [b"7", b"1"]
 
-    argosy.testing.run(main, nodes=1, seed=1, library="asyncio")
+    argosy.testing.run(main, nodes=1, seed=1, library="asyncio", network="random")
 
 
 @pytest.mark.parametrize("kind", ["add", "put", "run"])
@@ -312,7 +312,7 @@ def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(kind):
                 task.cancel()
         assert 0 < max(overtaken) <= len(tasks)
 
-    argosy.testing.run(main, nodes=3, seed=1, library="asyncio")
+    argosy.testing.run(main, nodes=3, seed=1, library="asyncio", network="random")
 
 
 # -- The comparison with a read and a write --------------------------------------------------------------------------

@@ -10,7 +10,7 @@ from argosy.txn.client.reads import count as count_module
 
 @pytest.fixture
 def db():
-    with open_sync_cluster(3, 1) as cluster:
+    with open_sync_cluster(3, 1, network="random") as cluster:
         cluster.database.batch((key, "") for key in "acegikmoqs")
         cluster.split("f")
         cluster.split("n")

@@ -17,7 +17,7 @@ NODES = {1, 2, 3}
 
 @pytest.fixture
 def cluster():
-    with argosy.testing.cluster(nodes=3, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as cluster:
         cluster.split("n")
         yield cluster
 

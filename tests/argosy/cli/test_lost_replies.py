@@ -13,7 +13,7 @@ from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettin
 
 @pytest.fixture
 def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         yield opened
 
 

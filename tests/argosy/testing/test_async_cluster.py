@@ -15,7 +15,7 @@ from argosy.testing import AsyncSimulatedCluster
 
 
 async def test_cluster_provides_an_async_database():
-    async with argosy.testing.cluster(nodes=3, seed=7) as c:
+    async with argosy.testing.cluster(nodes=3, seed=7, network="random") as c:
         assert isinstance(c, AsyncSimulatedCluster)
         assert isinstance(c.database, argosy.AsyncDatabase)
         await c.database.put("k", "v")
@@ -32,7 +32,7 @@ async def test_cluster_provides_an_async_database():
 
 
 async def test_time_does_not_advance_while_no_task_waits():
-    async with argosy.testing.cluster(seed=1) as c:
+    async with argosy.testing.cluster(seed=1, network="random") as c:
         start = c.now
         await trio.testing.wait_all_tasks_blocked(0.01)
         assert c.now == start
@@ -41,7 +41,7 @@ async def test_time_does_not_advance_while_no_task_waits():
 
 
 async def test_calls_of_several_tasks_overlap():
-    async with argosy.testing.cluster(seed=1) as c:
+    async with argosy.testing.cluster(seed=1, network="random") as c:
         await c.database.put("k", "v")
         single_call = c.now
         await c.database.put("k", "v")
@@ -55,7 +55,7 @@ async def test_calls_of_several_tasks_overlap():
 
 async def test_each_task_resumes_at_its_own_deadline():
     finish_times = []
-    async with argosy.testing.cluster(seed=1) as c, trio.open_nursery() as nursery:
+    async with argosy.testing.cluster(seed=1, network="random") as c, trio.open_nursery() as nursery:
         begin = c.now
 
         async def wait_for(seconds):
@@ -68,7 +68,7 @@ async def test_each_task_resumes_at_its_own_deadline():
 
 
 async def test_cancelled_call_stops_advancing_time():
-    async with argosy.testing.cluster(seed=1) as c:
+    async with argosy.testing.cluster(seed=1, network="random") as c:
         await c.database.put("k", "1")
         async with trio.open_nursery() as nursery:
             nursery.start_soon(c.database.put, "k", "2")
@@ -84,7 +84,7 @@ async def test_cancelled_call_stops_advancing_time():
 
 async def test_exception_from_the_block_propagates_unwrapped():
     with pytest.raises(KeyError):
-        async with argosy.testing.cluster(seed=1):
+        async with argosy.testing.cluster(seed=1, network="random"):
             raise KeyError
 
 
@@ -93,7 +93,7 @@ async def test_violation_in_the_simulation_ends_the_block():
         raise argosy.testing.Violation("broken")
 
     with pytest.raises(argosy.testing.Violation, match="broken"):
-        async with argosy.testing.cluster(seed=1) as c:
+        async with argosy.testing.cluster(seed=1, network="random") as c:
             c._ready_cluster.world.call_later(0.1, violate)
             await c.run_for(1.0)
 
@@ -106,7 +106,7 @@ async def test_call_that_never_finishes_is_a_violation(monkeypatch):
             yield Sleep(1.0)
 
     with pytest.raises(argosy.testing.Violation, match="did not finish"):
-        async with argosy.testing.cluster(seed=1) as c:
+        async with argosy.testing.cluster(seed=1, network="random") as c:
             await c._driver.run(sleep_forever())
 
 
@@ -119,7 +119,7 @@ async def test_task_that_outlives_the_block_gets_an_error():
         except RuntimeError as error:
             errors.append(str(error))
 
-    async with trio.open_nursery() as nursery, argosy.testing.cluster(seed=1) as c:
+    async with trio.open_nursery() as nursery, argosy.testing.cluster(seed=1, network="random") as c:
         nursery.start_soon(outlive_block, c)
         await c.run_for(1.0)
     assert errors == ["this simulated cluster is closed: use it only inside its `with` block"]
@@ -131,7 +131,7 @@ async def test_task_that_outlives_the_block_gets_an_error():
 
 @pytest.mark.parametrize("seconds", ["0", "-1"])
 async def test_run_for_requires_a_positive_duration(seconds):
-    async with argosy.testing.cluster(seed=1) as c:
+    async with argosy.testing.cluster(seed=1, network="random") as c:
         with pytest.raises(ValueError, match="above 0"):
             await c.run_for(float(seconds))
 
@@ -142,7 +142,7 @@ async def test_run_for_requires_a_positive_duration(seconds):
 async def test_interrupt_leaves_no_task_behind():
     tasks = trio.lowlevel.current_statistics().tasks_living
     with pytest.raises(KeyboardInterrupt):
-        async with argosy.testing.cluster(seed=1):
+        async with argosy.testing.cluster(seed=1, network="random"):
             raise KeyboardInterrupt
     assert trio.lowlevel.current_statistics().tasks_living == tasks
 
@@ -151,7 +151,7 @@ def test_sigint_ends_a_program_that_waits_for_the_cluster():
     clusters = []
 
     async def main():
-        async with argosy.testing.cluster(seed=1) as c:
+        async with argosy.testing.cluster(seed=1, network="random") as c:
             c._ready_cluster.world.call_later(0.5, lambda: signal.raise_signal(signal.SIGINT))
             begin = c.now
             try:
@@ -185,7 +185,7 @@ def test_run_simulates_sleeps_and_timeouts():
         await c.database.put("k", "v")
         return await c.database.get("k")
 
-    assert argosy.testing.run(main, nodes=3, seed=7) == b"v"
+    assert argosy.testing.run(main, nodes=3, seed=7, network="random") == b"v"
 
 
 def test_run_advances_the_cluster_while_tasks_sleep():
@@ -220,7 +220,7 @@ async def test_trio_scheduler_randomness_is_restored_afterwards(monkeypatch):
     trio_run = trio._core._run
     monkeypatch.setattr(trio_run, "_ALLOW_DETERMINISTIC_SCHEDULING", False)  # Hypothesis has set it
     before = trio_run._r.getstate(), trio_run._ALLOW_DETERMINISTIC_SCHEDULING
-    async with argosy.testing.cluster(seed=1) as c:
+    async with argosy.testing.cluster(seed=1, network="random") as c:
         await c.run_for(1.0)
         assert trio_run._ALLOW_DETERMINISTIC_SCHEDULING
         assert trio_run._r.getstate() != before[0]

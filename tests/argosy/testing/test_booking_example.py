@@ -71,12 +71,12 @@ async def sale(c: argosy.testing.AsyncSimulatedCluster, book: Book) -> list[str]
 
 @pytest.mark.parametrize("seed", range(5))
 def test_no_seat_is_sold_twice(seed: int) -> None:
-    assert argosy.testing.run(lambda c: sale(c, book), seed=seed) == []
+    assert argosy.testing.run(lambda c: sale(c, book), seed=seed, network="random") == []
 
 
 def test_careless_booking_is_caught_and_its_seed_replays_it() -> None:
     def sold_twice(seed: int) -> list[str]:
-        return argosy.testing.run(lambda c: sale(c, book_carelessly), seed=seed)
+        return argosy.testing.run(lambda c: sale(c, book_carelessly), seed=seed, network="random")
 
     seed = next(seed for seed in range(20) if sold_twice(seed))
     assert sold_twice(seed) == sold_twice(seed) != []

@@ -14,7 +14,7 @@ from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListRanges
 
 @pytest.fixture
 def c():
-    with argosy.testing.cluster(nodes=3, seed=7) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=7, network="random") as cluster:
         yield cluster
 
 
@@ -72,7 +72,7 @@ def test_cluster_starts_with_replicas_on_every_node(c):
 
 def test_startup_waits_until_ranges_are_fully_replicated(monkeypatch):
     monkeypatch.setattr("argosy.testing.controls.COOLDOWN_SECONDS", 0.0)
-    with argosy.testing.cluster(nodes=5, seed=7) as c:
+    with argosy.testing.cluster(nodes=5, seed=7, network="random") as c:
         status = c._ready_cluster.run(c._ready_cluster.core.router.call_pd(GetClusterStatus(), 5.0))
     assert (status.healthy, status.fault_tolerance, status.nodes) == (True, 1, 5)
 
@@ -266,7 +266,7 @@ CALLS_AFTER_CLOSE = {
 
 @pytest.mark.parametrize("name", CALLS_AFTER_CLOSE)
 def test_cluster_cannot_be_used_after_its_block(name):
-    with argosy.testing.cluster(seed=1) as c:
+    with argosy.testing.cluster(seed=1, network="random") as c:
         pass
     with pytest.raises(RuntimeError, match="this simulated cluster is closed"):
         CALLS_AFTER_CLOSE[name](c)
@@ -278,7 +278,7 @@ def test_cluster_function_is_not_shadowed_by_a_module():
 
 
 def test_cluster_can_be_entered_only_once():
-    context = argosy.testing.cluster(seed=1)
+    context = argosy.testing.cluster(seed=1, network="random")
     with context:
         pass
     with pytest.raises(RuntimeError, match="entered only once"), context:
@@ -291,13 +291,13 @@ def diverge_replica(c):
 
 
 def test_violation_is_raised_at_the_end_of_the_block():
-    with pytest.raises(argosy.testing.Violation), argosy.testing.cluster(seed=1) as c:
+    with pytest.raises(argosy.testing.Violation), argosy.testing.cluster(seed=1, network="random") as c:
         c.database["k"] = "v"
         diverge_replica(c)
 
 
 def test_exception_from_the_block_takes_precedence_over_a_violation():
-    with pytest.raises(KeyError), argosy.testing.cluster(seed=1) as c:
+    with pytest.raises(KeyError), argosy.testing.cluster(seed=1, network="random") as c:
         diverge_replica(c)
         c.database["k"]
 
@@ -306,7 +306,7 @@ def test_swallowed_violation_is_raised_again():
     def violate():
         raise argosy.testing.Violation("broken")
 
-    with pytest.raises(argosy.testing.Violation, match="broken"), argosy.testing.cluster(seed=1) as c:
+    with pytest.raises(argosy.testing.Violation, match="broken"), argosy.testing.cluster(seed=1, network="random") as c:
         c._ready_cluster.world.call_later(0.1, violate)
         with suppress(Exception):
             c.run_for(1.0)
@@ -330,7 +330,7 @@ def test_interrupt_during_a_call_closes_the_cluster():
         yield Sleep(1.0)
         raise KeyboardInterrupt
 
-    with pytest.raises(KeyboardInterrupt), argosy.testing.cluster(seed=1) as c:
+    with pytest.raises(KeyboardInterrupt), argosy.testing.cluster(seed=1, network="random") as c:
         c._ready_cluster.run(interrupted())
     with pytest.raises(RuntimeError, match="is closed"):
         c.database["k"]
@@ -346,7 +346,7 @@ def test_nested_calls_are_rejected(c):
 
 
 def test_node_that_loses_its_disk_is_replaced():
-    with argosy.testing.cluster(nodes=3, seed=5) as c:
+    with argosy.testing.cluster(nodes=3, seed=5, network="random") as c:
         c.database[b"k"] = b"v"
         c.lose_disk(1)
         with pytest.raises(RuntimeError, match="has lost its disk and cannot restart: a new node joins"):

@@ -129,7 +129,7 @@ def test_a_repair_that_runs_short_drops_no_row(state, tmp_path, monkeypatch):
 
 
 def test_the_scrub_repeats_a_step_that_ran_out_of_memory(monkeypatch):
-    with cluster(nodes=1, seed=1) as simulated:
+    with cluster(nodes=1, seed=1, network="random") as simulated:
         store = simulated._get_node(1).store
         with monkeypatch.context() as patch:
             patch.setattr(store.state, "verify", failing(MemoryError()))

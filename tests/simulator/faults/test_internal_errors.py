@@ -55,7 +55,7 @@ def example(info):
 
 @pytest.fixture
 def cluster(calm_network, internal_errors):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         opened.split("m")
         opened.database["a"] = "old"
         opened.run_for(5)
@@ -225,7 +225,7 @@ def test_error_in_apply_or_storage_or_a_simulation_is_not_contained(monkeypatch,
     def fail(*_):
         raise error("planted")
 
-    with pytest.raises(error, match="planted"), argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with pytest.raises(error, match="planted"), argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         cluster._ready_cluster.world.contains_errors = is_real
         monkeypatch.setattr(owner, method, fail)
         cluster.database["a"] = cluster.database.get("a") or "new"

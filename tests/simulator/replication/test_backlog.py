@@ -23,7 +23,7 @@ def test_only_a_large_round_on_idle_nodes_is_followed_early(monkeypatch, busy_pe
         return operators
 
     monkeypatch.setattr(LoadView, "busy", lambda view, node: busy_percent)
-    with argosy.testing.cluster(nodes=3, seed=1) as c:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as c:
         for number in reversed(range(4 * BACKLOG_OPERATORS)):
             c.split(f"{number:03}")
         c.crash(3)

@@ -19,7 +19,7 @@ def test_only_work_without_new_timestamps_continues():
         with db.snapshot(staleness=20) as stale:
             return stale["a"]
 
-    with argosy.testing.cluster(nodes=6, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=6, seed=1, network="random") as cluster:
         db = cluster.database
         db.runner.run(move_range_apart(db._core, set(cluster.nodes)))
         db["a"] = "old"
@@ -69,7 +69,7 @@ def test_each_row_of_the_table_holds_after_a_failover_inside_the_outage():
         assert ready.advance(60.0, lambda: bool(results))
         return results[0]
 
-    with argosy.testing.cluster(nodes=6, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=6, seed=1, network="random") as cluster:
         db, ready = cluster.database, cluster._ready_cluster
         db.runner.run(move_range_apart(db._core, set(cluster.nodes)))
         version = db.put("a", "old")

@@ -10,7 +10,7 @@ def led_groups(store):
 
 
 def test_shutdown_drain_transfers_all_leaderships():
-    with argosy.testing.cluster(nodes=3, seed=1) as c:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as c:
         c.database["key"] = b"value"
         node = c.leader("key")
         store = c._get_node(node).store
@@ -27,7 +27,7 @@ def test_shutdown_drain_transfers_all_leaderships():
 
 
 def test_drain_without_a_transfer_target_finishes_immediately():
-    with argosy.testing.cluster(nodes=1, seed=1) as c:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as c:
         store, results = c._get_node(1).store, []
         store.start_task(drain_leaders_for_shutdown(store, store.outbox), lambda result, error: results.append(result))
         c.run_for(1.0)
@@ -35,7 +35,7 @@ def test_drain_without_a_transfer_target_finishes_immediately():
 
 
 def test_recently_restarted_node_is_not_a_transfer_target():
-    with argosy.testing.cluster(nodes=3, seed=1) as c:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as c:
         c.database["key"] = b"value"
         node = c.leader("key")
         restarted = min(set(c.nodes) - {node})

@@ -41,7 +41,7 @@ def led_groups(c: SimulatedCluster, node: int) -> list[int]:
 
 @pytest.mark.long
 def test_dead_node_is_replaced_despite_frequent_pd_leader_changes() -> None:
-    with argosy.testing.cluster(nodes=6, seed=1) as c:
+    with argosy.testing.cluster(nodes=6, seed=1, network="random") as c:
         for key in ("b", "c", "d"):
             c.split(key)
         shorten_grace_period(c)
@@ -58,7 +58,7 @@ def test_dead_node_is_replaced_despite_frequent_pd_leader_changes() -> None:
 
 
 def test_new_pd_replica_inherits_the_silence_of_a_dead_node() -> None:
-    with argosy.testing.cluster(nodes=4, seed=1) as c:
+    with argosy.testing.cluster(nodes=4, seed=1, network="random") as c:
         shorten_grace_period(c)
         pd_nodes = [node.node for node in c._ready_cluster.cluster.nodes if PD_GROUP_ID in node.store.replicas.by_group]
         (spare,) = set(c.nodes) - set(pd_nodes)

@@ -153,7 +153,7 @@ def test_hung_disk_loses_its_leaders_and_fails_the_health_checks(seed: int, calm
     def is_healthy(readiness):
         return type((yield Send(1, 0, 0, CheckNodeHealth(readiness), 3.0))) is Done
 
-    with argosy.testing.cluster(nodes=3, seed=seed) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=seed, network="random") as cluster:
         db, keys = cluster.database, "012345678"
         for key in keys[1:]:
             cluster.split(key)

@@ -119,7 +119,7 @@ def watched_changes(db, after):
 def test_all_readers_see_the_same_history(seed, monkeypatch, tmp_path):
     monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
     monkeypatch.setattr(export, "SCAN_ROWS_MAX", 1 + seed % 5)
-    with argosy.testing.cluster(nodes=1, seed=seed) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=seed, network="random") as cluster:
         runs = ShortRuns(cluster, seed)
         db = runs.db
         cluster.split(KEYS[12])

@@ -32,7 +32,7 @@ def nodes_of(cluster):
 @pytest.fixture
 def cluster(calm_network, monkeypatch):
     monkeypatch.setattr(step_bytes, "STEP_BYTES", COUNT * VALUE_BYTES // 2)
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         for node in nodes_of(opened):
             node.store.step = step_bytes.check_step_bytes(node, node.store.step)
         yield opened

@@ -9,7 +9,7 @@ from argosy.node.replica import lifecycle
 
 
 def test_idle_range_compacts_its_log_once_the_follower_catches_up():
-    with argosy.testing.cluster(nodes=3, seed=1) as c:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as c:
 
         def retained_entries():
             stores = [c._get_node(node).store for node in c.running]

@@ -104,7 +104,7 @@ def move_table(seed):
     numbers = count()
     with TemporaryDirectory() as backups:
         for generation in range(3):
-            with argosy.testing.cluster(nodes=1, seed=seed + generation) as cluster:
+            with argosy.testing.cluster(nodes=1, seed=seed + generation, network="random") as cluster:
                 db = cluster.database
                 gateways = Gateways()
                 engine = gateways.engine_of(db._core)
@@ -137,7 +137,7 @@ def test_published_storage_stays_intact(scenario, seed):
 
 
 def test_only_voter_of_a_range_is_not_removed(caplog):
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         cluster.database.put("key", "value")
         (node,) = cluster._ready_cluster.cluster.nodes
         node.store.replicas.remove(group_id=1, replica_id=1)

@@ -11,7 +11,7 @@ from argosy import dbapi
 
 @pytest.fixture
 def cluster():
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield cluster
 
 

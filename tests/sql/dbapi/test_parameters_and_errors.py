@@ -366,7 +366,10 @@ def test_result_columns_are_not_named_after_internal_functions(connect):
 
 
 def test_commit_of_a_schema_change_is_sent_without_a_read_before_it():
-    with testing.cluster(nodes=3, seed=7) as cluster, closing(dbapi.connect(cluster.database)) as connection:
+    with (
+        testing.cluster(nodes=3, seed=7, network="random") as cluster,
+        closing(dbapi.connect(cluster.database)) as connection,
+    ):
         connection.execute("CREATE TABLE earlier (a INTEGER PRIMARY KEY)")
         connection.commit()
         with pytest.raises(dbapi.OutcomeUnknown), connection:

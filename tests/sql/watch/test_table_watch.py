@@ -22,7 +22,7 @@ from tests.sql.support.postgres_client import simple_query
 
 @pytest.fixture
 def db():
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield cluster.database
 
 

@@ -10,6 +10,6 @@ from tests.txn.access.support import RULES, change
 
 @pytest.fixture
 def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         change(opened, lambda _: RULES)
         yield opened

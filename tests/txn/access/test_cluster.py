@@ -325,7 +325,7 @@ def test_admins_that_remove_each_other_under_faults_leave_one(seed):
             return None
         return victim
 
-    with argosy.testing.cluster(nodes=3, seed=seed) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=seed, network="random") as cluster:
         router, run = cluster.database.router, cluster.database.runner.run
         for _ in range(4):
             change(cluster, lambda _: RULES.replace(enabled=False, users=()))

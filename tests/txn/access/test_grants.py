@@ -53,7 +53,7 @@ class Tenants:
 
 @pytest.fixture
 def tenants(calm_network):
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield Tenants(cluster)
 
 

@@ -23,7 +23,7 @@ def simulated(test):
         async def main(cluster):
             await test(cluster, cluster.database, **fixtures)
 
-        argosy.testing.run(main, seed=1)
+        argosy.testing.run(main, seed=1, network="random")
 
     del run.__wrapped__
     return run
@@ -166,7 +166,7 @@ def test_holder_that_stops_renewing_blocks_others_for_a_few_seconds(monkeypatch)
                 waited.append(cluster.now - started)
 
     waited = []
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")
     assert LOCK_SECONDS - 1 < waited[0] < LOCK_SECONDS + 2
 
 

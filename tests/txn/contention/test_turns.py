@@ -208,5 +208,5 @@ def test_blind_writers_abort_as_soon_as_one_prewrite_has_lost(seed, monkeypatch)
             for _ in range(6):
                 nursery.start_soon(write, cluster)
 
-    argosy.testing.run(main, seed=seed)
+    argosy.testing.run(main, seed=seed, network="random")
     assert max(durations) < 0.3

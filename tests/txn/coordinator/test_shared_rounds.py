@@ -59,7 +59,7 @@ def test_resolution_rides_with_the_next_entry(rounds, leaders):
         await write(cluster, "c", "z")
         assert rounds == [["Prewrite"]] * 2 + [["Prewrite", "ResolveIntents"]] * 2
 
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")
 
 
 def test_request_that_meets_the_intent_ends_the_wait(rounds, monkeypatch):
@@ -72,7 +72,7 @@ def test_request_that_meets_the_intent_ends_the_wait(rounds, monkeypatch):
         assert await cluster.database.get("a") == b"1"
         assert rounds[2:] == [["ResolveIntents"]] and cluster.now - started_at < WAIT_DIE_GRACE_SECONDS
 
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")
 
 
 def test_resolution_goes_alone_when_no_entry_follows(rounds, leaders, monkeypatch):
@@ -83,7 +83,7 @@ def test_resolution_goes_alone_when_no_entry_follows(rounds, leaders, monkeypatc
         await write(cluster, "a", "z")
         assert rounds == [["Prewrite"]] * 2 + [["ResolveIntents"]] * 2
 
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")
 
 
 def test_told_leader_reads_and_overwrites_an_intent_without_a_round_for_it(rounds):
@@ -98,4 +98,4 @@ def test_told_leader_reads_and_overwrites_an_intent_without_a_round_for_it(round
         assert rounds[:4] == [["Prewrite"]] * 2 + [["Prewrite", "ResolveIntents"]] * 2
         assert [len(names) for names in rounds[4:]] == [2]
 
-    argosy.testing.run(main, seed=1)
+    argosy.testing.run(main, seed=1, network="random")

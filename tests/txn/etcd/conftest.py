@@ -17,7 +17,7 @@ def split_keys():
 
 @pytest.fixture
 def cluster(calm_network, split_keys):
-    with argosy.testing.cluster(nodes=1, seed=1) as opened:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as opened:
         database = opened.database
         for key in split_keys:
             while database.runner.run(database.router.call_pd(AdminSplit(ETCD_SPACE + key), 10.0)) != Done():

@@ -25,7 +25,7 @@ from tests.txn.leases.support import administer, internal_rows, range_replicas
 
 @pytest.fixture
 def cluster(calm_network):  # A long delay would change the leader, and so restart the TTLs.
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         yield opened
 
 

@@ -44,7 +44,7 @@ from tests.txn.leases.support import administer, internal_rows, range_replicas
 
 @pytest.fixture
 def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         yield opened
 
 
@@ -273,7 +273,7 @@ def write_without_names(patch):
 
 def test_an_upgraded_cluster_converts_its_keys(calm_network, monkeypatch):
     monkeypatch.setattr(conversion, "BATCH_KEYS", 2)
-    with argosy.testing.cluster(nodes=3, seed=1) as cluster, monkeypatch.context() as old_writer:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as cluster, monkeypatch.context() as old_writer:
         write_without_names(old_writer)
         db = cluster.database
         administer(cluster, AdminSplit(USER_SPACE + b"c"))

@@ -25,7 +25,7 @@ DAY = 86_400
 
 @pytest.fixture
 def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         yield opened
 
 
@@ -110,7 +110,7 @@ def test_stuck_leases_hold_up_no_other_retry_and_go_soon_after_the_outage(calm_n
     send, stuck = BatchSender._send_batch, {b"c", b"x"}
     monkeypatch.setattr(BatchSender, "_send_batch", send_unless_stuck)
     monkeypatch.setattr(cleanup, "RETRY_PAUSE_SECONDS", 0.5)  # Each lease stands for 25.
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         db = cluster.database
         cluster.split("m")
         for number in range(40):
@@ -178,7 +178,7 @@ def test_an_async_batch_takes_a_ttl(calm_network):
         await cluster.database.batch([("a", "")], ttl=100)
         assert 95 < await cluster.database.ttl("a") < 105
 
-    argosy.testing.run(main, nodes=1, seed=1, library="asyncio")
+    argosy.testing.run(main, nodes=1, seed=1, library="asyncio", network="random")
 
 
 def test_a_batch_with_a_ttl_takes_small_transactions():

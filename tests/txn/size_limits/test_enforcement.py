@@ -18,7 +18,7 @@ ONE_MORE = "INSERT INTO t VALUES (0, 'x')"
 
 @pytest.fixture
 def cluster(calm_network):
-    with argosy.testing.cluster(nodes=3, seed=1) as opened:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as opened:
         yield opened
 
 

@@ -32,7 +32,7 @@ def transfer(tx):
 @pytest.fixture
 def cluster():
     """Yield a cluster in which node 1 leads the placement driver, node 2 the key a, and node 3 the key z."""
-    with argosy.testing.cluster(nodes=3, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=3, seed=1, network="random") as cluster:
         db = cluster.database
         cluster.split("m")
         for key, group_id, node in (("a", 1, 2), ("z", 2, 3)):
@@ -163,7 +163,7 @@ def test_held_lock(seconds, body):
             await cluster.run_for(seconds)
         return await waiter
 
-    trace = argosy.testing.run(main, seed=1, library="asyncio")
+    trace = argosy.testing.run(main, seed=1, library="asyncio", network="random")
     assert "another transaction's lock" in trace.summary, str(trace)
 
 
@@ -206,7 +206,7 @@ def test_access_control_applies(cluster):
 
 
 async def test_simulation_under_trio():
-    async with argosy.testing.cluster(nodes=1, seed=1) as cluster, cluster.database.trace() as trace:
+    async with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster, cluster.database.trace() as trace:
         await cluster.database.put("a", "1")
     assert "disk" in trace.causes
 

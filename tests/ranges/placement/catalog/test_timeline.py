@@ -28,7 +28,7 @@ def empty_timeline():
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_past_times_outlast_a_crash_of_all_nodes(nodes):
-    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=nodes, seed=1, network="random") as cluster:
         db = cluster.database
         times = {}
         for value in (b"first", b"second"):
@@ -51,7 +51,7 @@ def test_past_times_outlast_a_crash_of_all_nodes(nodes):
 
 
 def test_a_slow_reply_does_not_move_the_reported_time_past_a_missing_write():
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         db = cluster.database
         db["key"] = b"old"
         cluster.run_for(3)
@@ -75,7 +75,7 @@ def test_stored_periods_are_thinned_and_expire(monkeypatch):
 
 
 def test_full_memtables_do_not_make_a_write_seem_older_after_a_restart(monkeypatch):
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         db = cluster.database
         db["key"] = b"kept"
         cluster.run_for(20)
@@ -93,7 +93,7 @@ def test_full_memtables_do_not_make_a_write_seem_older_after_a_restart(monkeypat
 
 
 def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypatch):
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         cluster.database["key"] = b"value"
         cluster.run_for(1)
         with monkeypatch.context() as patch:
@@ -107,7 +107,7 @@ def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypat
 
 @pytest.mark.parametrize("restart", ["never", "before the step", "after the step"])
 def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(restart):
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         db = cluster.database
         (machine,) = cluster._ready_cluster.cluster.nodes
         clock = db._core.context.wall_clock = lambda: cluster.now + machine.wall_offset
@@ -151,7 +151,7 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
     refusals = [argosy.BadInput] if "nodes" in stepping and not is_measured else []
     rng = Random(seed)
     offsets = {"client": 1e9, "nodes": 1e9}
-    with argosy.testing.cluster(nodes=nodes, seed=seed) as cluster:
+    with argosy.testing.cluster(nodes=nodes, seed=seed, network="random") as cluster:
         db = cluster.database
         db._core.context.wall_clock = lambda: cluster.now + offsets["client"]
 
@@ -197,7 +197,7 @@ def test_no_step_back_brings_later_writes_into_a_time_of_day(stepping, nodes, se
 
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_a_restart_does_not_hide_a_short_step_back(nodes):
-    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=nodes, seed=1, network="random") as cluster:
         db = cluster.database
         machines = cluster._ready_cluster.cluster.nodes
         db._core.context.wall_clock = lambda: cluster.now + machines[0].wall_offset
@@ -220,7 +220,7 @@ def test_a_restart_does_not_hide_a_short_step_back(nodes):
 @contextmanager
 def idle_cluster(nodes):
     """Yield a cluster whose last write is 20 seconds old, and its machines. The client has the clock of the first."""
-    with argosy.testing.cluster(nodes=nodes, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=nodes, seed=1, network="random") as cluster:
         machines = cluster._ready_cluster.cluster.nodes
         cluster.database._core.context.wall_clock = lambda: cluster.now + machines[0].wall_offset
         for _ in range(2):

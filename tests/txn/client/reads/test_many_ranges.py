@@ -56,7 +56,7 @@ def unsplit(monkeypatch):
     monkeypatch.setattr(
         simulation, "random_link_model", lambda _: LinkModel("even", (ROUND_TRIP / 2,) * 2, 0.01, 0, 0, 1)
     )
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield Sharded(cluster)
 
 

@@ -8,7 +8,7 @@ import argosy.testing
 
 @pytest.fixture
 def cluster():
-    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+    with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield cluster
 
 

@@ -4,9 +4,11 @@ from collections.abc import Iterator
 from functools import partial
 
 from argosy.sql.base.arrays import Array
+from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
 from argosy.sql.base.datatypes.definition import Mode
 from argosy.sql.base.datatypes.pg_types import named_type
+from argosy.sql.base.datatypes.user_types import record_type
 from argosy.sql.base.limits import NAME_BYTES_MAX
 from argosy.sql.base.rows import Row, Value
 from argosy.sql.base.system.names import KEYWORDS
@@ -21,6 +23,7 @@ from argosy.sql.planner.pg_rules.casts import TEXT, coerce
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
 
+IDENTIFY_OBJECT_VERSION = 19  # the cluster version whose definitions may call `pg_identify_object`
 REGCLASS = named_type("regclass").info
 _ACL_COLUMNS = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
 _SEQUENCE_COLUMNS = dict(last_value="int8", is_called="bool")
@@ -82,10 +85,17 @@ def _system_rows(signature: str, columns: dict[str, str], args: Arguments, site:
     return SetCall(site.name, arguments, fields, partial(call_system_function, site.name, 1))
 
 
+def _identify_object(args: Arguments, site: Site) -> Expression:
+    arguments = site.environment(session=True), *convert_to_signature(args, ["oid oid int4"], site)[0]
+    row = record_type((each, TEXT) for each in ("type", "schema", "name", "identity"))
+    return Operation(site.name, arguments, RECORD, True, partial(call_system_function, site.name, 3), declared=row)
+
+
 FUNCTIONS = (
     *(_system_function(*each) for each in SYSTEM_SIGNATURES),
     form(_sequence_function, "nextval", "currval", "setval"),
     form(_name_character, "subscript"),
+    form(_identify_object, "pg_identify_object", since=IDENTIFY_OBJECT_VERSION),
     define_set("pg_get_keywords", [""], dict(word="text", catcode="char", catdesc="text"), _keywords),
     define_set("pg_options_to_table", ["text[]"], dict(option_name="text", option_value="text"), _options),
     # No table is partitioned.

@@ -3,13 +3,14 @@
 from collections.abc import Callable, Collection
 from functools import partial
 
+from argosy.sql.base.datatypes.builtin.records import RowValue
 from argosy.sql.base.datatypes.text_search.configurations import CONFIGURATIONS
 from argosy.sql.base.datatypes.user_types import Domain
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.system.named_oid import NamedOid
 from argosy.sql.base.system.names import quote_name
-from argosy.sql.base.system.qualified import qualified_name
+from argosy.sql.base.system.qualified import qualified_name, schema_of
 from argosy.sql.base.system.relations import PG_CATALOG, system_relations
 from argosy.sql.base.system.signatures import VISIBILITY_KINDS
 from argosy.sql.planner.system.listing import Routine
@@ -21,10 +22,12 @@ from argosy.sql.system.objects import Attribute, Relation
 from argosy.sql.system.printing import definitions
 from argosy.sql.system.printing.expressions import BOOL
 from argosy.sql.system.printing.fragments import Style
-from argosy.sql.system.rows.relations import PG_CLASS
+from argosy.sql.system.rows.relations import PG_CLASS, PG_NAMESPACE, PG_TYPE
+from argosy.sql.system.rows.routines import PG_PROC
 from argosy.sql.system.rows.tables import find_rows
 
 ALL_WRITES = 28  # the bits of UPDATE, INSERT and DELETE in the result of pg_relation_is_updatable
+_RELATION_KINDS = {"r": "table", "v": "view", "S": "sequence", "i": "index", "c": "composite type"}
 _INDEX_METHOD_PROPERTIES = ("can_order", "can_unique", "can_multi_col", "can_exclude", "can_include")
 _NAMED_CLASSES = builtins.PATTERN_CLASSES | builtins.GIN_CLASSES
 _OPERATOR_CLASSES = [*builtins.OPERATOR_CLASSES.values(), *(each[:2] for each in _NAMED_CLASSES.values())]
@@ -205,7 +208,27 @@ _OF_MISSING_OBJECTS = (
     "pg_relation_filepath", "pg_stat_get_numscans", *(f"pg_{each}_is_visible" for each in VISIBILITY_KINDS),
 )  # fmt: skip
 
+
+def _identify_object(context: SystemContext, catalog: int, oid: int, column: int) -> RowValue:
+    """Return the kind, schema, name and identity of a relation, type, function or schema that a user has defined."""
+    objects = context.objects
+    if catalog == PG_CLASS and not column and (relation := objects.relations.get(oid)):
+        kind, name, identity = _RELATION_KINDS[relation.kind], relation.name, relation.text(qualified=True)
+        return RowValue([kind, quote_name(relation.schema), quote_name(name), identity])
+    if catalog == PG_TYPE and (found := objects.row_types.get(oid) or objects.types.get(oid)):
+        schema = quote_name(found.schema if isinstance(found, Relation) else type_names.type_schema(found))
+        return RowValue(["type", schema, quote_name(found.name), f"{schema}.{quote_name(found.name)}"])
+    if catalog == PG_PROC and (routine := objects.routines.get(oid)):
+        types = ",".join(type_name(context, each) or "" for each in routine.input_oids)
+        identity = f"{quote_name(qualified_name(routine.name))}({types})"
+        return RowValue(["function", quote_name(schema_of(routine.name)), None, identity])
+    for name in (name for name, each in objects.namespaces.items() if (catalog, each) == (PG_NAMESPACE, oid)):
+        return RowValue(["schema", None, quote_name(name), quote_name(name)])
+    raise SqlError("0A000", "pg_identify_object knows only relations, schemas, and the types and functions of users")
+
+
 FUNCTIONS: dict[str, Callable[..., Value]] = {
+    "pg_identify_object": _identify_object,
     **dict.fromkeys(_OF_MISSING_OBJECTS, lambda *_: None),
     "format_type": lambda context, oid, modifier: type_name(context, oid, modifier) or type_names.format_type(oid),
     "oidvectortypes": lambda context, oids: ", ".join(type_name(context, each) or "???" for each in oids.items),

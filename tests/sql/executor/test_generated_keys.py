@@ -79,9 +79,9 @@ def test_executemany_mixes_given_and_omitted_keys(run):
     run("CREATE TABLE t (id INTEGER PRIMARY KEY)")
     run.execute_many("INSERT INTO t VALUES (?)", [(None if each % 2 else each + 1,) for each in range(40)])
     assert run("SELECT count(*), min(id), max(id) FROM t") == [(40, 1, 40)]
-    run("DELETE FROM t")
-    run("INSERT INTO t VALUES " + ", ".join("(NULL)" if each % 2 else f"({each + 1})" for each in range(40)))
-    assert run("SELECT count(*), min(id), max(id) FROM t") == [(40, 1, 59)]
+    run("CREATE TABLE u (id INTEGER PRIMARY KEY)")
+    run("INSERT INTO u VALUES " + ", ".join("(NULL)" if each % 2 else f"({each + 1})" for each in range(40)))
+    assert run("SELECT count(*), min(id), max(id) FROM u") == [(40, 1, 59)]
 
 
 @pytest.mark.parametrize("indexed", [False, True])

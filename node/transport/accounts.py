@@ -10,12 +10,16 @@ import socket
 import struct
 import sys
 from collections.abc import Collection, Iterable
+from pathlib import Path
 from typing import Final
 
 from argosy.node.base.errors import NodeError
 lazy from argosy.node.transport.address import is_loopback
 
 ANY_ACCOUNT: Final = -1
+_OVERFLOW_UID: Final = Path("/proc/sys/kernel/overflowuid")
+_UID_MAP: Final = Path("/proc/self/uid_map")
+_ALL_IDS: Final = ["0", "0", "4294967295"]  # the map outside any user namespace
 _NETLINK_SOCK_DIAG: Final = 4
 _SOCK_DIAG_BY_FAMILY: Final = 20
 _NLM_F_REQUEST: Final = 1
@@ -40,6 +44,15 @@ def _account_id(name: str) -> int:
         return pwd.getpwnam(name).pw_uid
     except KeyError, ValueError:
         raise NodeError(f"this machine has no account {name!r} to allow; give a name, a user id or '*'") from None
+
+
+def require_own_account(allowed: Collection[int]) -> None:
+    """Raise `NodeError` if `account_refusal` would refuse this process's own account, and so its gateways."""
+    if sys.platform == "linux" and ANY_ACCOUNT not in allowed and _is_unmapped(os.geteuid()):
+        raise NodeError(
+            f"in this user namespace, the node's user id {os.geteuid()} also stands for all accounts that are not "
+            "mapped; run it under another id, use TLS, or pass --allow-user '*' to admit every account of the machine"
+        )
 
 
 def account_refusal(sock: socket.socket, allowed: Collection[int]) -> str:
@@ -82,4 +95,14 @@ def _peer_account(sock: socket.socket) -> int:
     # A closed socket has no inode, and may be reported as root's. Without any match, the kernel tries the listeners.
     if not inode or state not in _CONNECTED_STATES:
         raise OSError("its socket is closed")
+    if _is_unmapped(user):
+        raise OSError("it has no user id in the node's user namespace")
     return int(user)
+
+
+def _is_unmapped(user: int) -> bool:
+    """Return whether this is the id that the kernel reports for all accounts which a user namespace does not map."""
+    try:
+        return user == int(_OVERFLOW_UID.read_text()) and _UID_MAP.read_text().split() != _ALL_IDS
+    except FileNotFoundError:  # Without /proc, only the default is known.
+        return user == 65_534

@@ -3,7 +3,7 @@
 import os
 import socket
 import sys
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 
 import pytest
 
@@ -57,6 +57,18 @@ def test_peer_is_refused_if_the_kernel_does_not_answer(monkeypatch):
     monkeypatch.setattr(accounts, "_NETLINK_SOCK_DIAG", 255)
     with connection() as (_, server):
         assert "--allow-user '*'" in account_refusal(server, ())
+
+
+@pytest.mark.parametrize(("uid_map", "is_refused"), [("  0 0 4294967295\n", False), ("65534 1000 1\n", True)])
+def test_overflow_id_is_no_account_in_a_user_namespace(monkeypatch, tmp_path, uid_map, is_refused):
+    for name, text in (("_OVERFLOW_UID", str(os.geteuid())), ("_UID_MAP", uid_map)):
+        (tmp_path / name).write_text(text)
+        monkeypatch.setattr(accounts, name, tmp_path / name)
+    with connection() as (_, server):
+        assert ("user namespace" in account_refusal(server, [os.geteuid()])) == is_refused
+    accounts.require_own_account(account_ids("*"))
+    with pytest.raises(NodeError, match="another id") if is_refused else nullcontext():
+        accounts.require_own_account(())
 
 
 def test_unknown_account_name_is_refused():

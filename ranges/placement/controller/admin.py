@@ -9,6 +9,7 @@ from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.rules import format_labels
 from argosy.ranges.placement.scheduler.health import alive_nodes
 from argosy.ranges.placement.scheduler.operators import ChangeReplicas, MergeRanges, Operator, SplitBySize
+from argosy.ranges.placement.scheduler.placement_index import Placement
 
 AdminRequest = AdminSplit | AdminMerge | MoveReplica | MoveLeader
 
@@ -60,6 +61,8 @@ def _move_replica_operator(
     row = catalog.nodes.get(target)
     if row is None or row.state != "up":
         return Refused(f"node {target} cannot receive replicas: it is unknown, draining, leaving or removed")
+    if _newest(catalog, group_id, placement).voters != placement.voters:
+        return Refused(f"range {group_id} is being changed or has just been changed; try again in a few seconds", True)
     if source not in placement.voters:
         return (
             None if target in placement.voters else Refused(f"range {group_id} has no voting replica on node {source}")
@@ -85,7 +88,14 @@ def _move_leader_operator(catalog: ClusterCatalog, group_id: int, node: int) -> 
         return Refused(f"node {node} is draining and cannot become a leader; run `argosy undrain {node}` first")
     if group_id == PD_GROUP_ID and catalog.choose_leader(node):
         return None
-    return None if placement.leader == node else _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
+    if placement.leader == node == _newest(catalog, group_id, placement).leader:
+        return None
+    return _refuse_if_suspect(catalog, {node}) or MoveLeader(group_id, node)
+
+
+def _newest(catalog: ClusterCatalog, group_id: int, placement: Placement) -> Placement:
+    """Return the placement after a change that the heartbeats may not have reported yet."""
+    return catalog.cluster_view.target_placements.get(group_id) or placement
 
 
 def _refuse_if_suspect(catalog: ClusterCatalog, needed: set[int]) -> Refused | None:

@@ -40,6 +40,17 @@ def test_repeat_succeeds_before_a_heartbeat_reports_the_change(message: Any) -> 
     assert first == cluster.serve(message) == [Done()]
 
 
+@pytest.mark.parametrize(
+    ("there", "back"), [(MoveLeader(1, 2), MoveLeader(1, 1)), (MoveReplica(1, 3, 4), MoveReplica(1, 4, 3))]
+)
+def test_move_back_does_not_succeed_on_an_outdated_heartbeat(there: Any, back: Any) -> None:
+    cluster = Cluster(4, 1, 2, 3)
+    first = cluster.serve(there)
+    cluster.run(1)
+    assert first == [Done()]
+    assert cluster.serve(back)[0].retryable
+
+
 def test_request_is_executed_again_after_it_was_undone() -> None:
     cluster = Cluster(3, 1, 2, 3)
     for node in (1, 2, 1, 2):

@@ -204,7 +204,8 @@ class DirectSession:
             converters = [self._converter(each) for each in portal.column_types]
             rows += [tuple(map(_convert, converters, row)) for row in batch]
         self.command = portal.command
-        return Result(portal.columns or (), portal.count, rows, column_types=tuple(portal.column_types))
+        types, is_insert = tuple(portal.column_types), prepared.tag == "INSERT"
+        return Result(portal.columns or (), portal.count, rows, None, types, portal.last_row_id, is_insert)
 
     def _parameter_spec(self, text: str) -> ParameterSpec:
         count = max((each.parameter_count for each in self._engine.lift_or_parse_script(text)), default=0)

@@ -42,6 +42,7 @@ class Portal:
         self.cursor: Cursor | None = None
         self.copy: CopyIn | CopyOut | None = None
         self.count = -1
+        self.last_row_id: int | None = None
         self.seconds = 0.0
         self.number = 0
         self.created_at = 0.0  # of a named portal, in seconds since the Unix epoch

@@ -146,7 +146,7 @@ def _insert_rows(parsed: CachedStatement, params: Rows, schema: Schema, state: T
         return None
     source = InMemoryScan(rows[start : start + BATCH_ROWS] for start in range(0, len(rows), BATCH_ROWS))
     written = yield from compiled.run((), Command(state, schema, compiled.prepared), lambda _: source)
-    return Result((), written.row_count, None, None, (), written.last_row_id)
+    return Result((), written.row_count, None, None, (), written.last_row_id, is_insert=True)
 
 
 def _plan_key(template: CachedStatement, settings: Settings) -> PlanKey:

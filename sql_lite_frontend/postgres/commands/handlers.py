@@ -135,7 +135,7 @@ class Commands:
             result = plan_as_json(parsed.statement, result)
         if result.columns or is_query:
             portal.columns, portal.column_types = EXPLAIN_COLUMNS if is_explain else result.columns, result.column_types
-        portal.count = result.count
+        portal.count, portal.last_row_id = result.count, result.last_row_id
         return None if returns_nothing else result
 
     # -- Transactions ------------------------------------------------------------------------------------------------

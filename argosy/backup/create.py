@@ -194,6 +194,7 @@ def _write(
         *identity, cluster_id, base_id, after, read_ts, time, settings, rules.enabled, stored_users(rules),
         tuple(files), timeline, version, leases, status.leader_preferences, staging.salt, rules.revoked_keys,
         status.fixed_pd_voters, rules.max_age, placement_rules, unrestored_rows, rules.checked_at == "gateways",
+        status.stored_retention, status.snapshot_rate,
     )  # fmt: skip
     yield partial(staging.commit, manifest)
     return manifest

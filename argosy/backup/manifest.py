@@ -9,16 +9,20 @@ from typing import Annotated, Final, Literal
 import msgspec
 
 from argosy.backup.encryption import Cipher
+from argosy.node.base.codec import Message
 from argosy.node.base.errors import ArgosyError, Malformed, public
 from argosy.node.base.nesting import shallow_json
 from argosy.node.base.terminal import escape_control_chars
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import AccessRules, Grant, SqlRole, User
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.messages import (
     NEW_CLUSTER_SETTINGS,
     ClusterSettings,
     SetLeaderPreferences,
     SetPdVoters,
+    SetRetention,
+    SetSettings,
 )
 from argosy.ranges.placement.protocol.rules import PlacementRule
 
@@ -136,6 +140,8 @@ class Manifest(msgspec.Struct, frozen=True):
     placement_rules: tuple[PlacementRule, ...] = ()
     unrestored_rows: Count = 0
     gateway_only: bool = False
+    retention_seconds: float | None = None
+    snapshot_rate: Count = 0
 
     @property
     def size(self) -> int:
@@ -157,6 +163,19 @@ class Manifest(msgspec.Struct, frozen=True):
         if max(values) >= 1 << 63:
             raise ValueError("a setting is too large")
         return settings
+
+    def setting_commands(self) -> list[Message]:
+        """Return the commands that give a new cluster the stored settings. Raises ValueError."""
+        commands: list[Message] = [SetSettings(self.cluster_settings())]
+        if self.leader_preferences:
+            commands.append(SetLeaderPreferences(self.leader_preferences))
+        if self.placement_voters:
+            commands.append(SetPdVoters(self.placement_voters))
+        if self.snapshot_rate:
+            commands.append(SetSnapshotRate(self.snapshot_rate))
+        if self.retention_seconds is not None:
+            commands.append(SetRetention(self.retention_seconds))
+        return commands
 
     def added_to(self, rules: AccessRules) -> AccessRules:
         """Return the next version of a cluster's rules, with the users that they lack. Raises ValueError."""
@@ -216,11 +235,8 @@ def decode_manifest(content: bytes, path: object) -> Manifest:
     try:
         text = (body.partition(b"\n")[0] if is_encrypted else body).decode()
         manifest = msgspec.json.decode(shallow_json(text), type=Manifest)
-        manifest.cluster_settings()
-        SetLeaderPreferences(manifest.leader_preferences).check()
-        SetPdVoters(manifest.placement_voters).check()
-        for rule in manifest.placement_rules:
-            rule.check()
+        for each in (*manifest.setting_commands(), *manifest.placement_rules):
+            each.check()
         if not is_encrypted:  # Its users are sealed, and access control without an admin is invalid.
             manifest.added_to(AccessRules())
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:

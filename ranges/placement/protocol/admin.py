@@ -177,6 +177,7 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     - `snapshot_rate`: the limit that `SetSnapshotRate` has stored.
     - `unavailable_ranges`: the first few ranges without a live majority, each of which holds back the safe point.
     - `lacks_tls`: whether the leader's node listens without TLS, as all nodes of its cluster then do.
+    - `stored_retention`: the period that `SetRetention` has stored.
     """
 
     healthy: bool
@@ -217,3 +218,4 @@ class ClusterStatusResponse(Message, frozen=True, tag=Tag.CLUSTER_STATUS_RESPONS
     snapshot_rate: int = 0
     unavailable_ranges: tuple[int, ...] = ()
     lacks_tls: bool = False
+    stored_retention: float | None = None

@@ -303,10 +303,11 @@ class RaiseGcBounds(PdCommand, Message, frozen=True, tag=Tag.RAISE_GC_BOUNDS):
 
 
 class SetRetention(PdCommand, Message, frozen=True, tag=Tag.SET_RETENTION):
-    """A command that stores the retention period with which a node was started. The reply is Done."""
+    """A command that stores the retention period. The reply is Done."""
 
     seconds: float
     since: ClassVar[int] = SAFE_DEFAULTS_VERSION
+    permission: ClassVar[Permission] = "admin"
 
     def check(self) -> None:
         """Raise ValueError if the period is out of range."""

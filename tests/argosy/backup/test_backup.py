@@ -17,6 +17,7 @@ from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, Grant, SetAccessRules, User
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetSettings
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.evaluation import export
@@ -98,6 +99,7 @@ def test_a_restore_keeps_every_key_space_and_drops_locks(db, backups, tmp_path, 
     settings = ClusterSettings(replicas=5, split_bytes=1 << 30)
     ask(db, SetSettings(settings))
     ask(db, SetLeaderPreferences((Locality(zone="a"),)))
+    ask(db, SetSnapshotRate(1 << 20))
     users = User("ann", 1, (ADMIN,)), User("bob", 2, (Grant("read", "prefix", b"\xff"),))
     ask(db, SetAccessRules(AccessRules(1, True, users, 2)))
     db.backup(backups)
@@ -117,6 +119,7 @@ def test_a_restore_keeps_every_key_space_and_drops_locks(db, backups, tmp_path, 
             pass
         status = ask(new, GetClusterStatus())
         assert (status.settings, status.leader_preferences) == (settings, (Locality(zone="a"),))
+        assert status.snapshot_rate == 1 << 20
         assert ask(new, GetAccessRules()) == AccessRules(1, True, users, 2)
         with pytest.raises(argosy.BackupError, match="new id"):
             new.backup(backups)

@@ -82,6 +82,22 @@ def test_an_option_replaces_the_period_but_that_of_compact_does_not(site):
     assert argosy.compact(site.path).retention_seconds == HOUR
 
 
+def test_a_shared_open_stores_the_period_although_another_runs_the_node(tmp_path):
+    with argosy.open(tmp_path, shared=True):
+        argosy.open(tmp_path, shared=True, retention_seconds=7 * DAY).close()
+        argosy.open(tmp_path, shared=True).close()
+    assert argosy.compact(tmp_path).retention_seconds == 7 * DAY
+
+
+@pytest.mark.parametrize("seconds", [None, 7 * DAY])
+def test_a_restore_brings_back_the_stored_period(tmp_path, seconds):
+    with argosy.open(tmp_path / "old", retention_seconds=seconds) as db:
+        db.put("key", "value")
+    cli("backup", tmp_path / "backups", "--data", tmp_path / "old")
+    argosy.restore(tmp_path / "backups", tmp_path / "new")
+    assert argosy.compact(tmp_path / "new").retention_seconds == seconds
+
+
 def test_compact_applies_a_period_that_was_stored_just_before_a_crash(tmp_path):
     argosy.open(tmp_path, retention_seconds=HOUR).close()
     program = f"import argosy, os\nwith argosy.open({str(tmp_path)!r}, retention_seconds={DAY}): os._exit(0)"

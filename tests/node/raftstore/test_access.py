@@ -70,7 +70,7 @@ CLIENT_REQUESTS = {
         "GetClusterStatus",
     ),
     *("GetNodePlan", "AdminNodeOperation", "AdminMerge", "SetSettings", "AdminSplit", "MoveReplica", "MoveLeader"),
-    *("SetLeaderPreferences", "SetPdVoters", "SetSnapshotRate", "GetHistory"),
+    *("SetLeaderPreferences", "SetPdVoters", "SetSnapshotRate", "SetRetention", "GetHistory"),
     *("SetPlacementRule", "RemovePlacementRule", "GetPlacementPlan", "ListPlacementRules", "ReportDemand"),
     *("GetNodeRoutes", "GetKnownTimestamp", "GetKnownRules", "GetNodeReport"),
     *("ComputeRequest", "FollowerCompute"),
@@ -150,7 +150,6 @@ NODE_REQUESTS = {
     *(
         "StoreIdlePeriod",
         "RaiseGcBounds",
-        "SetRetention",
         "RaiseWriteFloor",
         "BeginSurvey",
         "RemoveGarbage",

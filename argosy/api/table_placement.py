@@ -13,9 +13,10 @@ from argosy.txn.placement.subjects import SqlSubject, sql_name
 
 def find_tables(core: KvDatabase, database: str | None, table: str | None) -> Coro[PlacementRule]:
     """Return a rule without settings for a table or a database. It has no subject if that does not exist."""
-    database = DEFAULT_NAMES[0] if database is None or database in DEFAULT_NAMES else database
     table = None if table is None else parse_table_name(table)
     ids = {DEFAULT_NAMES[0]: DEFAULT_DATABASE_ID} | (yield from core.with_keyspace(SQL_SPACE).run(created_databases))
+    if database is None or (database in DEFAULT_NAMES and database not in ids):
+        database = DEFAULT_NAMES[0]
     if database in ids:
         sql = yield from sql_database(core, database)
         if table is None:

@@ -34,14 +34,15 @@ from argosy.ranges.base.keys import (
     ETCD_SPACE,
     MAX_KEY,
     POSTGRES_DEFAULTS,
+    SQL_SPACE,
     SYSTEM_SPACE,
 )
 from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
-from argosy.ranges.placement.protocol.messages import SetLeaderPreferences, SetPdVoters, SetSettings
 from argosy.ranges.placement.protocol.rules import PlacementRule
+from argosy.sql.storage.databases import POSTGRES_MARK
 from argosy.sql.storage.key_notation import format_with_ids
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.range_delete import BatchedDelete
@@ -56,7 +57,9 @@ DATA_START: Final = bytes((SYSTEM_SPACE[0] + 1,))  # An empty cluster may have s
 _SOURCE_BYTES: Final = 24  # A marker starts with the cluster id and the timestamp of the source.
 _CODECS: Final = (CODEC_RECORDS, after_prefix(CODEC_RECORDS))
 # `argosy start --postgres-defaults` writes its key at once, and the record of a codec outlasts the items.
-_IN_EMPTY_CLUSTER: Final = tuple(sorted((*NOT_RESTORED, (POSTGRES_DEFAULTS, POSTGRES_DEFAULTS + b"\x00"), _CODECS)))
+# The first write of SQL adds the mark, even if it only creates a user.
+_MARKS: Final = [(each, each + b"\x00") for each in (POSTGRES_DEFAULTS, SQL_SPACE + POSTGRES_MARK)]
+_IN_EMPTY_CLUSTER: Final = tuple(sorted((*NOT_RESTORED, *_MARKS, _CODECS)))
 _SPACES_WITH_EXCLUSIONS: Final = frozenset(start[0] for start, _ in NOT_RESTORED)
 
 Chunk = tuple[bytes, list[tuple[bytes, bytes]]]  # A key space, and rows within it.
@@ -210,14 +213,11 @@ class Restore:
         # The users come first, so the rows are always as protected as they were.
         if rules.users or rules.revoked_keys or rules.max_age:
             yield call_pd(database, SetAccessRules(rules))
-        if not self._options.keep_settings:
-            yield call_pd(database, SetSettings(target.chain[-1].cluster_settings()))
-            if preferences := target.chain[-1].leader_preferences:
-                yield call_pd(database, SetLeaderPreferences(preferences))
-            if voters := target.chain[-1].placement_voters:
-                yield call_pd(database, SetPdVoters(voters))
+        for command in () if self._options.keep_settings else target.chain[-1].setting_commands():
+            yield call_pd(database, command)
         yield from install_rules(database, self._placement_rules(), self._options.progress)
         yield _forget_codecs(database)
+        yield database.with_keyspace(SQL_SPACE).delete(POSTGRES_MARK)
         chunks = _chunks(self._rows())
         # A thread prepares the next chunk while the cluster writes this one.
         with ThreadPoolExecutor(1, "argosy-restore") as thread:

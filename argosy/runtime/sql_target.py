@@ -48,7 +48,7 @@ class SqlTarget:
     @property
     def needs_lookup(self) -> bool:
         """Whether `resolve` has anything to do."""
-        return self.dialect == "postgres" or self.database not in DEFAULT_NAMES
+        return self.dialect == "postgres" or self.database != DEFAULT_NAMES[0]
 
     def resolve(self, core: KvDatabase) -> Coro["SqlTarget"]:
         """Return a copy with the database's id and settings. Raises 3D000 for any name that does not exist."""

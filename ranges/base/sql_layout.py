@@ -11,6 +11,8 @@ INTEGER_ZERO: Final = 0x20  # An id of n bytes starts with this value plus n.
 CATALOG_TABLE_ID: Final = 0
 CATALOG_END: Final = bytes((INTEGER_ZERO + 1,))  # The keys of all tables follow.
 DEFAULT_DATABASE_ID: Final = 0
+POSTGRES_DATABASE_ID: Final = 1
+TEMPLATE_DATABASE_ID: Final = 2  # Its catalog stays empty. The ids of created databases are higher.
 COUNTER_INDEX_ID: Final = 0  # the place of a table's key counter and statistics
 PRIMARY_INDEX_ID: Final = 1  # the index that holds a table's rows
 

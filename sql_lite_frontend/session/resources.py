@@ -4,6 +4,7 @@ from collections.abc import Callable
 from functools import cached_property
 
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID
 from argosy.ranges.routing.router import Router
 from argosy.sql.base.cache import StatementCache
 from argosy.sql.base.dialect import Dialect
@@ -43,7 +44,7 @@ class EngineResources:
         self.database = KvDatabase(router, SQL_SPACE, nearest=nearest)
         self.database_id = database_id
         self.catalog_version = PinnedKey(self.database, SQL_SPACE + VERSION_KEY)
-        self.schemas = SchemaCache(can_be_dropped=database_id != DEFAULT_DATABASE_ID)
+        self.schemas = SchemaCache(can_be_dropped=database_id > TEMPLATE_DATABASE_ID)
         if database_id != DEFAULT_DATABASE_ID:
             self.catalog_version.key = SQL_SPACE + catalog_prefix(database_id) + VERSION_KEY
             self.database.keyspace = keyspace_of(database_id)

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID
 from argosy.ranges.placement.protocol.admin import RangeStatus
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.rows import Rows, Value
@@ -190,7 +191,8 @@ class SystemContext(ABC):
     def databases(self) -> dict[str, int]:
         """The OIDs of all databases by name. A session in the default database sees it under the name that it used."""
         default = DEFAULT_NAMES[0] if self.backend.database_id else self.backend.database
-        return {name: DATABASE_OID + each for name, each in ({default: 0} | self.created_databases()).items()}
+        own = {self.backend.database: TEMPLATE_DATABASE_ID} if self.backend.database_id == TEMPLATE_DATABASE_ID else {}
+        return {name: DATABASE_OID + each for name, each in ({default: 0} | own | self.created_databases()).items()}
 
     @cached_property
     def searched(self) -> list[str]:

@@ -12,6 +12,7 @@ from argosy.ranges.base.sql_layout import CatalogPart, database_prefix, part_key
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.sql.base.system.qualified import bare_name, is_temporary, schema_of, sibling_name
 from argosy.sql.storage import key_encoding as keys
+from argosy.sql.storage.databases import DEFAULT_NAMES
 from argosy.sql.storage.descriptor_encoding import decode_table
 from argosy.sql.storage.descriptors import Table
 from argosy.txn.client.database import KvDatabase
@@ -52,6 +53,8 @@ def list_removals(
     database = core.with_keyspace(SQL_SPACE)
     present = database.begin()
     names = yield from database_names(present)
+    if only_database in DEFAULT_NAMES and only_database not in names.values():
+        only_database = DEFAULT_NAMES[0]
     found = yield from _dropped_databases(present)
     for database_id, name in names.items():
         if only_database in (None, name):

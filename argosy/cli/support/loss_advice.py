@@ -147,7 +147,7 @@ class LossAdvice:
 
 
 def _database_option(owner: KeyOwner) -> tuple[str, ...]:
-    return () if owner.database in DEFAULT_NAMES else ("--database", owner.database)
+    return () if owner.database == DEFAULT_NAMES[0] else ("--database", owner.database)
 
 
 def _unused_name(table: str, taken: Collection[str]) -> str:

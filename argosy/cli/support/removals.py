@@ -16,7 +16,6 @@ REMOVALS_SHOWN = 200
 
 def print_removals(target: Target, database: str | None, table: str | None, as_json: bool) -> None:
     """Print the newest drops, truncations and rewrites, each with the command that restores its data."""
-    database = DEFAULT_NAMES[0] if database in DEFAULT_NAMES else database
     with target.open_database(collect=False) as db:
         removals = db.runner.run(list_removals(db._core, database, table and parse_table_name(table), REMOVALS_SHOWN))
     rows = [
@@ -45,7 +44,7 @@ def print_removals(target: Target, database: str | None, table: str | None, as_j
 
 def _command(target: Target, removal: Removal) -> str:
     options = {
-        "--database": None if removal.database in DEFAULT_NAMES else removal.database,
+        "--database": None if removal.database == DEFAULT_NAMES[0] else removal.database,
         "--table": removal.table and quote_unless_plain(removal.table),
         "--to": quote_unless_plain(removal.to) if removal.table else removal.to,
         "--time": str(removal.timestamp),

@@ -37,6 +37,7 @@ def change_databases(
     statement: CreateDatabase | DropDatabase, engine: EngineResources, state: TransactionState
 ) -> Coro[None]:
     """Create or drop a database. Raises SqlError."""
+    yield from state.current_schema()  # The commit must know whether this is the first write of SQL.
     name = statement.name
     used = statement.template if isinstance(statement, CreateDatabase) else name
     if used in (yield from created_databases(state.transaction)):
@@ -51,7 +52,7 @@ def change_databases(
         owner = f" OWNER {quote_unless_plain(statement.owner)}" if statement.owner else ""
         state.audit(f"CREATE DATABASE {quote_unless_plain(name)} TEMPLATE {quote_unless_plain(used)}{owner}")
     elif name in RESERVED_NAMES:
-        raise SqlError("42809", f'cannot drop "{name}", which is a name of the default database')
+        raise SqlError("42809", f'cannot drop the built-in database "{name}"')
     elif (yield from created_databases(state.transaction)).get(name) == engine.database_id:
         raise SqlError("55006", "cannot drop the currently open database")
     elif (storage := (yield from drop_database(name, state.transaction))) is not None:
@@ -92,5 +93,5 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
 def require_own_database(statement: PostgresStatement, backend: Backend) -> None:
     """Raise 0A000 if the statement names a table of another database."""
     for name in statement.databases:
-        if name != backend.database and (backend.database_id or name not in DEFAULT_NAMES):
+        if name != backend.database and (backend.database_id or name != DEFAULT_NAMES[0]):
             raise SqlError("0A000", f'cross-database references are not implemented: "{name}"')

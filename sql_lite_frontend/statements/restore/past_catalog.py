@@ -31,9 +31,9 @@ class PastCatalog(NamedTuple):
 
     def of_database(self, name: str | None) -> Coro["PastCatalog"]:
         """Return the catalog of a database, or for None that of the default one. Raises 3D000."""
-        if name is None or name in DEFAULT_NAMES:
+        stored = None if name is None else (yield from self.get_shared(name_key(name)))
+        if stored is None and name in (None, *DEFAULT_NAMES):
             return PastCatalog(self.scan)
-        stored = yield from self.get_shared(name_key(name))
         if stored is None:
             raise SqlError("3D000", f'database "{name}" did not exist at that time')
         return PastCatalog(self.scan, decode_plain(stored)[1])

@@ -24,7 +24,7 @@ def connect(pg):
         return client
 
     yield open_client
-    for (name,) in pg("SELECT datname FROM pg_database WHERE datname <> 'argosy'"):
+    for (name,) in pg("SELECT datname FROM pg_database WHERE datname NOT IN ('argosy', 'postgres')"):
         pg(f'DROP DATABASE "{name}"')
 
 
@@ -124,8 +124,8 @@ def test_a_template_is_copied(pg, shop, connect, limits):
 
 def test_the_catalog_lists_all_databases(pg, shop):
     listing = "SELECT datname, datname = current_database() FROM pg_database ORDER BY oid"
-    assert pg(listing) == [("argosy", True), ("shop", False)]
-    assert shop(listing) == [("argosy", False), ("shop", True)]
+    assert pg(listing) == [("argosy", True), ("postgres", False), ("shop", False)]
+    assert shop(listing) == [("argosy", False), ("postgres", False), ("shop", True)]
     assert pg("SELECT has_database_privilege('shop', 'connect'), pg_database_size('shop') > 0") == [(True, True)]
     assert shop.value("SELECT pg_database_size('shop')") > 0
 

@@ -1,0 +1,82 @@
+"""`postgres` and the templates are separate in a new cluster, and names of the default database in an older one."""
+
+from contextlib import closing
+
+import pytest
+
+import argosy
+from argosy import dbapi
+from argosy.sql.storage import databases
+
+TEMPLATES = ("template0", "template1")
+
+
+@pytest.fixture
+def db():
+    with argosy.open(":memory:") as opened:
+        yield opened
+
+
+def run(db, name, *statements):
+    with closing(dbapi.connect(db, database=name, dialect="postgres", autocommit=True)) as connection:
+        return [connection.execute(each) for each in statements][-1].fetchall()
+
+
+def tables(db, name):
+    return [each for (each,) in run(db, name, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'")]
+
+
+def as_in_an_older_release(monkeypatch):
+    monkeypatch.setattr(databases, "SEPARATE_POSTGRES_VERSION", 1000)
+
+
+@pytest.mark.parametrize("names", [("argosy", "postgres"), ("postgres", "argosy")])
+def test_postgres_has_tables_of_its_own(db, names):
+    assert run(db, names[0], "SELECT datname FROM pg_database ORDER BY 1") == [("argosy",), ("postgres",)]
+    run(db, names[0], "CREATE TABLE orders (id int)", "SELECT 1")
+    run(db, names[1], "DROP TABLE IF EXISTS orders", "CREATE TABLE other (id int)", "SELECT 1")
+    assert [tables(db, each) for each in (*names, *TEMPLATES)] == [["orders"], ["other"], [], []]
+    with pytest.raises(dbapi.NotSupportedError, match="cross-database"):
+        run(db, names[1], f"DROP TABLE {names[0]}.public.orders")
+    with closing(dbapi.connect(db, database=names[0])) as connection:
+        assert connection.execute("SHOW TABLES").fetchall() == [("orders",)]
+
+
+@pytest.mark.parametrize("name", TEMPLATES)
+def test_a_template_takes_no_writes_but_serves_to_create_databases_and_users(db, name):
+    for statement in "CREATE TABLE t (id int)", "CREATE SCHEMA s", "CREATE SEQUENCE s", "CREATE EXTENSION pg_trgm":
+        with pytest.raises(dbapi.Error, match="25006"):
+            run(db, name, statement)
+    assert run(db, name, "CREATE USER ann", "CREATE DATABASE shop OWNER ann", "SELECT current_database()") == [(name,)]
+    run(db, "shop", "CREATE TABLE items (id int)", "SELECT 1")
+    assert run(db, name, "DROP DATABASE shop", "SELECT count(*) FROM pg_database WHERE datname = 'shop'") == [(0,)]
+
+
+def test_an_older_catalog_keeps_all_its_names(db, monkeypatch):
+    as_in_an_older_release(monkeypatch)
+    run(db, "postgres", "CREATE TABLE orders (id int)", "SELECT 1")
+    monkeypatch.undo()
+    run(db, "argosy", "CREATE DATABASE shop", "DROP DATABASE shop", "INSERT INTO orders VALUES (1)", "SELECT 1")
+    assert [tables(db, each) for each in databases.RESERVED_NAMES] == [["orders"]] * 4
+
+
+def test_a_session_from_before_the_upgrade_finds_its_first_table_again(db, monkeypatch):
+    as_in_an_older_release(monkeypatch)
+    with closing(dbapi.connect(db, database="postgres", dialect="postgres", autocommit=True)) as connection:
+        monkeypatch.undo()
+        connection.execute("CREATE TABLE orders (id int)")
+    assert tables(db, "postgres") == ["orders"]
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_restore_replaces_the_mark_with_that_of_the_backup(db, monkeypatch, tmp_path, is_old):
+    if is_old:
+        as_in_an_older_release(monkeypatch)
+    run(db, "postgres", "CREATE TABLE orders (id int)", "SELECT 1")
+    monkeypatch.undo()
+    db.backup(tmp_path / "backup")
+    with argosy.open(":memory:") as target:
+        sql = target._core.with_keyspace(databases.SQL_SPACE)
+        target.runner.run(sql.run(lambda transaction: databases.keep_separate(transaction, 0)))
+        target.restore(tmp_path / "backup")
+        assert (tables(target, "postgres"), tables(target, "argosy")) == (["orders"], ["orders"] * is_old)

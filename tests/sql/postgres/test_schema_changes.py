@@ -7,8 +7,10 @@ import pytest
 
 from argosy.node.base.codec import decode_plain
 from argosy.sql.base.errors import SqlError
+from argosy.sql.parser import stored
 from argosy.sql.planner.stored.expressions import parse_stored_expression
 from argosy.sql.storage.key_encoding import table_key
+from tests.argosy.import_support import make_lazy
 
 pytestmark = pytest.mark.quick
 
@@ -78,6 +80,7 @@ def test_a_stored_expression_names_the_extra_that_it_needs(pg, run, monkeypatch)
         monkeypatch.delitem(sys.modules, f"argosy.sql.parser.pg_query.{name}")
         monkeypatch.delattr(sys.modules["argosy.sql.parser.pg_query"], name)
     monkeypatch.setitem(sys.modules, "pgparse", None)
+    make_lazy(monkeypatch, stored, "argosy.sql.parser.pg_query.script", "parse_expression")
     assert run("SELECT * FROM t") == []
     with pytest.raises(SqlError, match="`postgres` extra"):
         run("INSERT INTO t VALUES (1)")

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from argosy.sql.base.datatypes.pg_types import binary_decoder, binary_encoder, named_type
 from argosy.sql.base.errors import SqlError
 from argosy.sql.functions.text_search import characters, dictionaries, matching, tokens
+from tests.argosy.import_support import make_lazy
 from tests.postgres_differential.text_search import PROSE
 
 SECTIONS = Path(__file__).with_name("answers.txt").read_text().split("\n== ")[1:]
@@ -123,5 +124,6 @@ def test_missing_or_different_stemmer_is_refused(pg, monkeypatch, is_installed):
         monkeypatch.setattr("snowballstemmer.english_stemmer.EnglishStemmer.stemWord", lambda _, word: "add")
     else:
         monkeypatch.setitem(sys.modules, "snowballstemmer.english_stemmer", None)
+        make_lazy(monkeypatch, dictionaries, "snowballstemmer.english_stemmer", "EnglishStemmer")
     assert "snowballstemmer 2.2" in pg.error("SELECT to_tsvector('added')").message
     assert pg.value("SELECT to_tsvector('simple', 'added')") == "'added':1"

@@ -142,6 +142,17 @@ def test_holder_expires_unless_it_is_renewed():
     assert waiter.granted and waiter.owner.expires_at == 3.0
 
 
+def test_waiters_of_equal_rank_keep_their_order_when_they_ask_again():
+    table = LockTable()
+    holder = join(table, 1, UPDATE)
+    owners = [table.owner(bytes([priority]), priority) for priority in (4, 2, 3)]
+    for owner in (*owners, *reversed(owners)):
+        table.enqueue(Waiter(owner, KEY, UPDATE, 7, 1.0))
+    for ending, following in zip((holder.owner, *owners), owners, strict=False):
+        table.remove(ending, 0.0)
+        assert list(table.holders(KEY)) == [following]
+
+
 def test_repeated_request_replaces_the_earlier_one():
     table = LockTable()
     holder, first, second = (join(table, priority, TURN) for priority in (1, 2, 2))

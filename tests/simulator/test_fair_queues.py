@@ -7,23 +7,25 @@ import pytest
 
 from argosy.testing.runner import simulation
 from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.fairness import FairnessWorkload
+from argosy.testing.workloads.fairness import MIXES, FairnessWorkload
 
-SEEDS = [0, 1, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10)]]
+SEEDS = [0, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 6)]]
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("mix", MIXES)
 @pytest.mark.usefixtures("calm_network")
-def test_holders_and_plain_writes_succeed_without_faults(seed, monkeypatch):
+def test_holders_and_plain_writes_succeed_without_faults(mix, seed, monkeypatch):
     monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0)
     monkeypatch.setattr(simulation, "INTENT_WAIT_SECONDS", simulation.INTENT_WAIT_SECONDS[:1])
-    run = Simulation(seed, FairnessWorkload, 20.0, nodes=3, clients=6, faults=(), ranges=2, large=False)
-    run.workload.is_calm = True
+    seconds = 5.0 if mix == "locks" else 15.0  # Without slow updates, a second has far more operations.
+    run = Simulation(seed, FairnessWorkload, seconds, nodes=3, clients=6, faults=(), ranges=2, large=False)
+    run.workload.is_calm, run.workload.mix = True, MIXES[mix]
     totals = run.run().totals()
-    assert min(totals["lock"], totals["add"], totals["wide write"]) > 3
+    assert totals["add"] > 3 and totals["wide write" if mix == "turns" else "lock"] > 3
 
 
-@pytest.mark.parametrize("seed", SEEDS[1:])
+@pytest.mark.parametrize("seed", SEEDS)
 def test_queues_keep_their_promises_under_faults(seed):
     totals = Simulation(seed, FairnessWorkload, 20.0, clients=6).run().totals()
     assert totals["committed"] > 10 and totals["faults"]

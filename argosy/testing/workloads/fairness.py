@@ -18,8 +18,10 @@ from argosy.txn.protocol.errors import LockTimeout
 
 KEYS = 24  # A wide write has more keys than a transaction can take turns on.
 TASKS_MAX = 4  # of one client, which thus share its newest timestamp
-HOLD_SECONDS = (0.0, 0.05, 0.7)  # The longest outlasts a waiter's request.
-WORK_SECONDS = (0.0, 0.3, 1.0, 2.5)  # The longest outlasts any turn.
+HOLD_SECONDS = (0.0, 0.0, 0.01, 0.02, 0.05, 0.7)  # The longest outlasts a waiter's request.
+WORK_SECONDS = (0.0, 0.1, 0.3, 0.3, 0.6, 0.6, 2.5)  # The longest outlasts any turn.
+# The weights of locks, transfers, adds, updates and wide writes. Slow updates make all else rare in a mix that has them.
+MIXES = {"locks": (3, 4, 1, 0, 0), "turns": (0, 0, 2, 5, 1), "all": (1, 1, 1, 2, 1)}
 
 
 class FairnessWorkload(Workload):
@@ -31,14 +33,15 @@ class FairnessWorkload(Workload):
     def __init__(self, rng: Random, clock: Callable[[], float]) -> None:
         super().__init__(rng, clock)
         self.keys = [b"fair-%02d" % number for number in range(KEYS)]
+        self.mix = rng.choice(list(MIXES.values()))
         self._is_busy = rng.random() < 0.5  # whether readers keep the clients' timestamps rising
         self._failures: list[str] = []
 
     def step(self, client: int, database: KvDatabase) -> Coro[None]:
         """Run several operations concurrently."""
         database.timeout = OPERATION_TIMEOUT_SECONDS
-        kinds = [self._lock, self._transfer, self._add, self._update, self._update, self._write_wide]
-        tasks = [each(client, database) for each in self.rng.choices(kinds, k=self.rng.randint(1, TASKS_MAX))]
+        kinds = [self._lock, self._transfer, self._add, self._update, self._write_wide]
+        tasks = [each(client, database) for each in self.rng.choices(kinds, self.mix, k=self.rng.randint(1, TASKS_MAX))]
         yield from Gather((*tasks, self._read(client, database)))
 
     def finish(self, database: KvDatabase) -> Coro[None]:

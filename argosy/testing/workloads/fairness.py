@@ -20,7 +20,7 @@ KEYS = 24  # A wide write has more keys than a transaction can take turns on.
 TASKS_MAX = 4  # of one client, which thus share its newest timestamp
 HOLD_SECONDS = (0.0, 0.0, 0.01, 0.02, 0.05, 0.7)  # The longest outlasts a waiter's request.
 WORK_SECONDS = (0.0, 0.1, 0.3, 0.3, 0.6, 0.6, 2.5)  # The longest outlasts any turn.
-# The weights of locks, transfers, adds, updates and wide writes. Slow updates make all else rare in a mix that has them.
+# The weights of locks, transfers, adds, updates and wide writes. Slow updates make all other operations rare.
 MIXES = {"locks": (3, 4, 1, 0, 0), "turns": (0, 0, 2, 5, 1), "all": (1, 1, 1, 2, 1)}
 
 

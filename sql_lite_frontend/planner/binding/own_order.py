@@ -1,9 +1,10 @@
-"""Enum and inet values in Argosy's dialect. They are text, but compare and sort in the order of their type."""
+"""Enum, inet and JSONB values in Argosy's dialect. They are text, but compare and sort in the order of their type."""
 
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from argosy.sql.base.datatypes.builtin.documents import Jsonb
 from argosy.sql.base.datatypes.builtin.enums import Enumeration
 from argosy.sql.base.datatypes.builtin.inet import Inet
 from argosy.sql.base.dialect import Dialect
@@ -15,6 +16,7 @@ from argosy.sql.planner.binding.rules import rules_of
 from argosy.sql.planner.binding.site import Site
 
 ORDERINGS = ("<", "<=", ">", ">=")
+_JSONB_KEY = Jsonb().sort_key().function
 
 
 def ordered_type(*values: Typed) -> Enumeration | Inet | None:
@@ -24,16 +26,27 @@ def ordered_type(*values: Typed) -> Enumeration | Inet | None:
 
 def in_type_order(value: Expression) -> Expression:
     """Return an expression that sorts as `value` should. It is `value` for other types."""
+    if value.type is Type.JSONB:
+        return strict("jsonb_text_order", (value,), Type.BLOB, _jsonb_key)
     return rules_of(Dialect.POSTGRES).in_sort_order(value) if ordered_type(value) else value
 
 
 def from_type_order(key: Expression, typed: Typed) -> Expression:
     """Undo `in_type_order` for a value of this type that is not an array."""
+    if typed.type is Type.JSONB:
+        return strict(
+            "jsonb_of_order", (key,), Type.JSONB, lambda key: key.rpartition(b"\x00")[2].decode(errors="surrogatepass")
+        )
     kind = ordered_type(typed)
     assert kind is not None, "the type has an order of its own"
     order = kind.sort_key()
     assert order.inverse is not None, "the key is reversible"
     return replace(strict(order.inverse_name, (key,), Type.TEXT, order.inverse), declared=kind)
+
+
+def _jsonb_key(text: str) -> bytes:
+    """Return PostgreSQL's sort key, and then the text, which has no zero byte. Only the same text is then equal."""
+    return b"%b\x00%b" % (_JSONB_KEY(text), text.encode(errors="surrogatepass"))
 
 
 def sort_keys(values: Sequence[Expression], site: Site) -> tuple[Expression, ...]:

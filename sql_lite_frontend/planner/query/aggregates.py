@@ -69,7 +69,9 @@ class AggregateBinder:
                 )
             return self.aggregates.setdefault(plan.Aggregate("count", None, False), Field("count", Type.INTEGER, False))
         argument = self.row_binder.bind(inner)
-        if node.name in ("min", "max") and argument.type is Type.TEXT and ordered_type(argument):
+        if node.name in ("min", "max") and (
+            argument.type is Type.JSONB or (argument.type is Type.TEXT and ordered_type(argument))
+        ):
             key = in_type_order(argument)
             return from_type_order(self.register(node, node.name, key, TypeInfo(key.type, True)), argument)
         if argument.type is Type.ANY and function.result_type(Type.ANY) is None:

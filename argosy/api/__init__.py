@@ -11,6 +11,7 @@ These classes convert arguments and hand the coroutines of `txn/client/` to a ru
 - `awaiting`: the errors for a missing `await` or `async`.
 - `runners`: the interfaces of the runners.
 - `mapping/`: mappings of Python objects, and the encodings of their keys and values.
+- `declared`: the declarations of mappings and queues.
 - `coordination/`: leases and the other objects for coordination between processes.
 - `recipe_methods`: the methods of both databases that create locks, elections, queues and the like.
 - `backup_methods`: the methods that back up and restore.

@@ -4,7 +4,7 @@ Keys and values are passed as bytes or str (encoded as UTF-8), and returned as b
 from `txn/client/` and hands it to a runner, which drives either an embedded node or a connection to a cluster.
 """
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, Concatenate, TypeForm, cast, overload
 
@@ -39,7 +39,8 @@ lazy from argosy.api.coordination.watch import AsyncWatch, new_watch
 lazy from argosy.api.joining import SqlConnection, join_async
 lazy from argosy.api.mapping.asynchronous import AsyncObjectMapping
 lazy from argosy.api.mapping.formats import replace_record
-lazy from argosy.api.mapping.rows import RowFormat, mapping_names
+lazy from argosy.api.mapping.rows import RowFormat, mapping_names, row_format_of
+lazy from argosy.api.mapping.typed import Upgrade
 lazy from argosy.api.mapping.values import CodecChoice
 lazy from argosy.api.runners import AsyncRunner, traced
 lazy from argosy.api.scans import Scan
@@ -47,6 +48,7 @@ lazy from argosy.txn.client.range_delete import BatchedDelete, delete_span
 lazy from argosy.txn.client.reads.past import PointInTime, open_snapshot
 lazy from argosy.txn.client.retries.explaining import note_commit, watched_commits
 lazy from argosy.txn.client.retries.loop import RetryLoop
+lazy from argosy.txn.protocol.mapping_keys import Key
 lazy from argosy.txn.recipes.queue import KvQueue
 
 
@@ -99,7 +101,7 @@ class AsyncKeyValueBase:
         after: BytesOrStr | None = None,
         reverse: bool = False,
         limit: int | None = None,
-    ) -> AsyncIterator[Row]:
+    ) -> AsyncGenerator[Row]:
         """Iterate over the (key, value) pairs with `start <= key < end`, as `Database.scan` does."""
         scan = Scan(
             self._read_txn(), as_span(start, end, prefix), after, reverse, limit, isinstance(self, TransactionBase)
@@ -118,11 +120,18 @@ class AsyncKeyValueBase:
         """
         return await self._runner.run(self._read_txn().count(*as_span(start, end, prefix)))
 
-    def mapping[V = Any](
-        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice = "cbor"
-    ) -> AsyncObjectMapping[Any, V]:
+    def mapping[K: Key = Any, V = Any](
+        self,
+        name: str,
+        value_type: TypeForm[V] = UNTYPED,
+        *,
+        key_type: TypeForm[K] = UNTYPED,
+        codec: CodecChoice | None = None,
+        upgrade: Upgrade | None = None,
+    ) -> AsyncObjectMapping[K, V]:
         """Return the mapping of Python objects called `name`, as `Database.mapping` does."""
-        return AsyncObjectMapping(cast("AsyncDatabase | AsyncTransaction", self), RowFormat(name, codec, value_type))
+        row_format = row_format_of(self._core, name, codec, value_type, key_type, upgrade)
+        return AsyncObjectMapping(cast("AsyncDatabase | AsyncTransaction", self), row_format)
 
     async def mapping_names(self) -> list[str]:
         """Return the names of the mappings that have items, in order and from one snapshot."""
@@ -161,10 +170,18 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
         return await self._runner.run(delete_span(self._txn, *as_delete_span(start, end, prefix)))
 
     def queue[V = Any](
-        self, name: str, value_type: TypeForm[V] = UNTYPED, *, codec: CodecChoice | None = None
+        self,
+        name: str,
+        value_type: TypeForm[V] = UNTYPED,
+        *,
+        codec: CodecChoice | None = None,
+        upgrade: Upgrade | None = None,
+        max_deliveries: int | None = None,
+        dead_letter: str | None = None,
     ) -> AsyncTransactionQueue[V]:
         """Return the work queue `name` as a part of this transaction. The arguments are as for a database."""
-        return AsyncTransactionQueue(KvQueue(self._core, name), QueueFormat(name, codec, value_type), self)
+        queue = KvQueue(self._core, name, max_deliveries, dead_letter)
+        return AsyncTransactionQueue(queue, QueueFormat(name, codec, value_type, upgrade), self)
 
     def guard(self, holder: Holder) -> Awaitable[None]:
         """Commit only while a lock, a permit, a term or a taken queue item is held: `await tx.guard(lock)`.
@@ -327,7 +344,8 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
     async def set_codec(self, name: str, codec: CodecChoice | None, *, queue: bool = False) -> None:
         """Replace the recorded codec of a mapping, or of a `queue`. None removes the record. No item is converted.
 
-        Other connections that have already used the name notice this only when they are opened again.
+        This also forgets the names of fields that are stored by position. Other connections that have already used the
+        name notice it only when they are opened again.
         """
         chosen = (QueueFormat if queue else RowFormat)(name, "cbor" if codec is None else codec)
         await self._runner.run(replace_record(self._core, chosen.record, None if codec is None else chosen.codec_name))

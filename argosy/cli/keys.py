@@ -7,15 +7,16 @@ Arguments are validated before the database is opened, so that a mistake creates
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from functools import partial
 from math import inf
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
-from argosy.api.mapping.rows import MARKER, mapping_prefix
+from argosy.api.mapping.rows import MARKER, RowFormat, mapping_prefix
 from argosy.api.sync import Database, Transaction
 from argosy.cli.support import notation, output
-from argosy.cli.support.mappings import CODECS, list_mappings
+from argosy.cli.support.mappings import known_format, list_mappings, open_mapping, parse_value, shown
 from argosy.cli.support.notation import InvalidArgument
 from argosy.cli.support.options import (
     CREATE_DATA_HELP,
@@ -30,6 +31,7 @@ from argosy.cli.support.target import Target
 from argosy.node.base.terminal import escape_control_chars, format_size
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.ranges.base.keys import USER_SPACE, key_weight
+from argosy.txn.client.codec_records import BUILT_IN_CODECS, record_of_row
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.transaction import Row
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MAX, TTL_SECONDS_MIN, WRITE_SET_KEY_BYTES_MAX
@@ -37,6 +39,8 @@ from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN
 from argosy.txn.protocol.errors import BadInput, HistoryCollected
 from argosy.txn.protocol.ticket import unpack_ticket
 lazy from argosy.cli.support.row_changes import format_batch
+lazy from argosy.txn.protocol.key_notation import KeyNotation
+lazy from argosy.txn.protocol.mapping_keys import Key, unpack
 lazy from argosy.txn.watch.buffer import Change
 
 DELETE_BATCH_KEYS = 5_000  # Keys per transaction of a delete that is not atomic. Long keys count as several.
@@ -109,10 +113,14 @@ def get_command(target: Target, key: str, show_version: bool, trace: bool, text:
 
     KEY is text, or with --hex bytes after 0x. A pipe or file receives exactly the value's bytes, with no newline
     added. On a terminal, control characters are escaped, a binary value is shown in hexadecimal, and the line is ended.
+
+    A KEY such as "mapping:flags['beta']" names an item of a mapping, whose value is printed in Python's notation.
     """
-    key_bytes = _parse_key(key, "KEY", text)
+    key_bytes, item = _parse_item(key, text)
     with target.open_database(collect=False) as db, _tracing(db, trace):
         value, version = db.get_versioned(key_bytes) if show_version else (db.get(key_bytes), 0)
+        if item and value is not None:
+            value = repr(open_mapping(db, item.mapping)._format.decode_value(item.key, value)).encode()
     if value is None:
         raise _not_found(key_bytes)
     if as_json:
@@ -150,8 +158,10 @@ def put_command(
 
     Both are text, or with --hex bytes after 0x. If VALUE is missing or -, the value is exactly the bytes of standard
     input, including a final newline.
+
+    A KEY such as "mapping:flags['beta']" names an item of a mapping. VALUE is then JSON or a Python literal.
     """
-    key_bytes = _parse_key(key, "KEY", text)
+    key_bytes, item = _parse_item(key, text)
     if value is None or (value == notation.STDIN_VALUE and not text):
         if sys.stdin.isatty():
             click.echo("type the value, and end it with Ctrl-D", err=True)
@@ -164,8 +174,12 @@ def put_command(
             "divide it among several keys"
         )
     options = {name: each for name, each in settings.items() if each is not None}
+    parsed = parse_value(value_bytes) if item else None
     with target.open_database(create=True) as db, _tracing(db, trace):
-        version = db.put(key_bytes, value_bytes, **options)
+        if item:
+            version = open_mapping(db, item.mapping).put(item.key, parsed, **options) or 0
+        else:
+            version = db.put(key_bytes, value_bytes, **options)
     if as_json:
         fields = _version_field(version if show_version else 0)
         _print_lines([notation.format_json(key=key_bytes, size=len(value_bytes), **fields)])
@@ -185,9 +199,10 @@ def add_command(target: Target, key: str, amount: int, ttl: float | None, text: 
     A counter is a signed 64-bit integer in decimal, and a missing key counts as 0. The key keeps its TTL. To
     subtract, write `argosy add -- KEY -5`.
     """
-    key_bytes = _parse_key(key, "KEY", text)
+    key_bytes, item = _parse_item(key, text)
     with target.open_database(create=True) as db:
-        total = db.add(key_bytes, amount, ttl=ttl)
+        add = partial(open_mapping(db, item.mapping).add, item.key) if item else partial(db.add, key_bytes)
+        total = add(amount, ttl=ttl)
     _print_lines([notation.format_json(key=key_bytes, value=total) if as_json else str(total)])
 
 
@@ -205,7 +220,7 @@ def ttl_command(
 
     The exit status is 1 if the key does not exist.
     """
-    key_bytes = _parse_key(key, "KEY", text)
+    key_bytes, _ = _parse_item(key, text)
     if remove and seconds is not None:
         raise InvalidArgument("pass either SECONDS or --remove, not both")
     with target.open_database(collect=remove or seconds is not None) as db:
@@ -236,8 +251,12 @@ def delete_command(
 
     KEY is text, or with --hex bytes after 0x. With --prefix, the keys are deleted in one transaction. If they are too
     many for that, nothing is deleted unless you pass --yes, which deletes them in batches. SQL tables are not affected.
+
+    A KEY such as "mapping:flags['beta']" names an item of a mapping.
     """
-    key_bytes = _parse_key(key, "KEY", text)
+    key_bytes, item = _parse_item(key, text)
+    if prefix and item:
+        raise InvalidArgument("--prefix does not apply to an item of a mapping; remove it")
     if prefix and if_version is not None:
         raise InvalidArgument("--if-version applies to one key; remove --prefix")
     if prefix and not key_bytes and not yes:
@@ -289,7 +308,7 @@ def scan_command(
 
 @click.command("mappings")
 @click.argument("name", default="")
-@click.argument("codec", type=click.Choice(CODECS), required=False)
+@click.argument("codec", type=click.Choice(BUILT_IN_CODECS), required=False)
 @json_option
 @read_only_option
 @target_options(OPEN_DATA_HELP)
@@ -354,6 +373,8 @@ def watch_command(
     Each line has the commit timestamp, PUT or DELETE, the key and the value, separated by tabs, or a JSON object with
     --json. A missing value is shown as -. Changes come in commit order, and --after resumes from a timestamp.
 
+    With --mapping, keys and values are in Python's notation if the recorded codec is a built-in one.
+
     With --table, each line has the timestamp, INSERT, UPDATE or DELETE, the new row and the old row.
     """
     table, snapshot, database = (options.pop(name) for name in ("table", "snapshot", "database"))
@@ -376,9 +397,11 @@ def watch_command(
     with target.open_database() as db, db.watch(**span, **options) as watch:
         if sys.stderr.isatty():
             click.echo(f"watching after timestamp {watch.timestamp}; stop with Ctrl-C", err=True)
+        format_change = partial(_format_change, previous=options["previous"], as_json=as_json)
         try:
             for timestamp, changes in watch:
-                _print_lines([_format_change(timestamp, each, options["previous"], as_json) for each in changes])
+                items = known_format(db, mapping) if mapping is not None and changes else None
+                _print_lines([format_change(timestamp, each, items) for each in changes])
         except HistoryCollected as error:
             raise click.ClickException(
                 f"the changes after timestamp {watch.timestamp} are older than the retention period; read the keys "
@@ -409,11 +432,30 @@ def _parse_key(argument: str, name: str, as_text: bool | None) -> bytes:
     return key
 
 
+class _Item(NamedTuple):
+    mapping: str
+    key: Key
+
+
+def _parse_item(argument: str, as_text: bool | None) -> tuple[bytes, _Item | None]:
+    """Return the key that KEY stands for, and the item of a mapping if it is written as one."""
+    key = _parse_key(argument, "KEY", as_text)
+    if not argument.startswith("mapping:") or not notation.is_like_item(key):
+        return key, None
+    try:
+        key = KeyNotation().parse(argument)[1:]
+        record = record_of_row(key)
+        assert record is not None, "the notation has the name of a mapping"
+        return key, _Item(record.name, unpack(key.removeprefix(mapping_prefix(record.name))))
+    except BadInput as error:
+        raise InvalidArgument(
+            f"{escape_control_chars(argument[:80])} names no item; write it like mapping:stock['pear'], or pass a "
+            "plain key of this form in hexadecimal with --hex"
+        ) from error
+
+
 def _not_found(key: bytes) -> click.ClickException:
-    hint = "`argosy scan` lists the keys"
-    if notation.is_like_item(key):
-        hint = "these commands take the key of a mapping only as `argosy scan --hex` prints it"
-    return click.ClickException(f"key not found: {notation.format_key(key)}; {hint}")
+    return click.ClickException(f"key not found: {notation.format_named_key(key)}; `argosy scan` lists the keys")
 
 
 def _version_field(version: int) -> dict[str, int]:
@@ -454,15 +496,21 @@ def _list_rows(
         )
 
 
-def _format_change(timestamp: int, change: "Change", previous: bool, as_json: bool) -> str:
+def _format_change(timestamp: int, change: "Change", items: RowFormat | None, previous: bool, as_json: bool) -> str:
     kind = "DELETE" if change.value is None else "PUT"
     values = {"value": change.value, "previous": change.previous} if previous else {"value": change.value}
+    decoded: dict[str, str | None] = {}
+    if items is not None:
+        decoded["decoded_key"], decode = shown(items.decode_key, change.key), partial(items.decode_value, "")
+        decoded |= {f"decoded_{name}": None if each is None else shown(decode, each) for name, each in values.items()}
     if as_json:
-        transaction = change.transaction.hex()
-        return notation.format_json(timestamp=timestamp, type=kind, key=change.key, **values, transaction=transaction)
+        fields = {"key": change.key, **values, "transaction": change.transaction.hex(), **decoded}
+        return notation.format_json(timestamp=timestamp, type=kind, **fields)
+    if decoded:
+        return "\t".join((str(timestamp), kind, *(each or notation.NO_VALUE for each in decoded.values())))
     format_value = notation.format_for_terminal if sys.stdout.isatty() else notation.format_value
-    shown = [notation.NO_VALUE if each is None else format_value(each) for each in values.values()]
-    return "\t".join((str(timestamp), kind, notation.format_key(change.key), *shown))
+    texts = [notation.NO_VALUE if each is None else format_value(each) for each in values.values()]
+    return "\t".join((str(timestamp), kind, notation.format_key(change.key), *texts))
 
 
 def _print_lines(lines: Iterable[str]) -> None:

@@ -16,6 +16,7 @@ from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
 SAFE_DEFAULTS_VERSION: Final = 18  # the cluster version that stores the retention period, and whose adds keep a TTL
+OBJECTS_VERSION: Final = 19  # the one whose ranges add to CBOR, with fuller descriptions of mappings and queues
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 

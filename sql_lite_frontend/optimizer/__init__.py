@@ -18,6 +18,7 @@
     limits.py                 passes limits down
     materialization.py        caches scans inside correlated subqueries
     system_keys.py            passes the values of keys to the scans of system tables
+    user_keys.py              passes a key or a prefix to the scans of `argosy_keys` and `argosy_mapping`
     subquery_guards.py        skips the subqueries of branches that are not taken
     verification/             checks the fields, types, orders and effects of every plan
 

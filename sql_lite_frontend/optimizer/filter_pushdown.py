@@ -17,6 +17,7 @@ from argosy.sql.optimizer.projection_merge import trivial_outputs
 from argosy.sql.optimizer.visitor import is_bound_by, original_value, transform_up
 from argosy.sql.planner import effects, plan
 lazy from argosy.sql.optimizer.conditions import equality_operands, split_movable
+lazy from argosy.sql.optimizer.user_keys import narrow_key_scan
 lazy from argosy.sql.planner.stored.indexes import bind_index_expressions
 
 COPIED_KEYS_MAX = 64  # A condition with more uses of computed group keys stays, or each grouping could multiply it.
@@ -165,6 +166,8 @@ def push_conjuncts(node: plan.Node, conjuncts: Conjuncts) -> plan.Node:
         case plan.Distinct() | plan.Sort() | plan.Lock(limit=None, offset=None):
             return replace(node, source=push_conjuncts(node.source, conjuncts))
         case plan.Project():
+            if isinstance(node.source, plan.ProjectSet) and node.source.calls[0].reads_keys:
+                node = narrow_key_scan(node, conjuncts)
             return _push_through(node, conjuncts, trivial_outputs(node) | _indexed_outputs(node, conjuncts))
         case plan.GroupBy() if node.keys:
             keys = zip(node.fields, node.keys, strict=False)

@@ -19,6 +19,7 @@ draws.py                the requests for the values and the position of a sequen
 key_encoding.py         order-preserving key encoding and the layout of the SQL key space
 key_names.py            the names that errors give to keys
 key_notation.py         the keys of tables as users read and write them
+key_spans.py            the spans of the user keys and items that have a certain text
 key_values.py           the values in such a key
 key_owners.py           the tables and indexes that stored keys belong to
 buckets.py              the keys and merged scans of hash-sharded indexes

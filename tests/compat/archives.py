@@ -24,6 +24,7 @@ from tests.compat import (
     dataset20,
     dataset21,
     dataset22,
+    dataset23,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -91,6 +92,7 @@ def _embedded_session(folder: Path, killed: bool) -> None:
         dataset20.write(db)
         dataset21.write(db)
         dataset22.write(db)
+        dataset23.write(db)
         dataset8.write(db)
         ahead_seconds = 0  # From format 17, the later idle periods store this step of the clock.
         dataset7.write(db)
@@ -120,6 +122,7 @@ def _write_cluster(folder: Path, killed: bool) -> None:
             dataset20.write(db)
             dataset21.write(db)
             dataset22.write(db)
+            dataset23.write(db)
             dataset8.write(db)
             dataset7.write(db)
             dataset9.write(db)

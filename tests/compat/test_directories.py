@@ -22,6 +22,7 @@ from tests.compat import (
     dataset20,
     dataset21,
     dataset22,
+    dataset23,
 )
 from tests.compat.cluster import NODES, Cluster
 
@@ -40,6 +41,8 @@ def test_every_format_since_the_first_release_has_archives() -> None:
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
     folder = archives.extract(version, f"embedded-{ending}", tmp_path)
     with argosy.open(folder) as db:
+        if version >= dataset23.FIRST_FORMAT:
+            dataset23.verify_and_remove_keys(db)
         if version >= dataset22.FIRST_FORMAT:
             dataset22.verify_and_remove_keys(db)
         if version >= dataset21.FIRST_FORMAT:
@@ -91,6 +94,8 @@ def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:
         sql_roles = dataset14.USERS if version >= dataset14.FIRST_FORMAT else []
         assert cluster.retry("auth", "status")["users"] == sql_roles + (dataset7.USERS if is_recent else [])
         with argosy.connect(cluster.address) as db:
+            if version >= dataset23.FIRST_FORMAT:
+                dataset23.verify_and_remove_keys(db)
             if version >= dataset22.FIRST_FORMAT:
                 dataset22.verify_and_remove_keys(db)
             if version >= dataset21.FIRST_FORMAT:

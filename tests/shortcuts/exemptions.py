@@ -2,6 +2,7 @@
 
 EXEMPTIONS = {
     "These only put off building a constant of the process, or one for each class.": """
+        api.mapping.equality:_field_getter api.mapping.keys:key_test api.mapping.typed:_analyze
         gateway.rpc.json_mapping:_fields_by_name node.base.codec:_build_decoder node.base.codec:_classes_by_tag
         node.base.codec:_lenient_decoder node.drivers.gc_tuning:_c_library
         sql.base.system.relations:system_relations sql.base.text_formats.dates:_zone_spellings
@@ -31,6 +32,7 @@ EXEMPTIONS = {
         sql.system.groups:ObjectGroup.types sql.parser.templates:Lifted.written
         sql.system.roles:ShownRoles.oids sql.system.roles:ShownRoles.users""",
     "These hold state, so a second computation would be wrong.": """
+        api.mapping.shapes:ShapeBuilder._seen
         backup.repository:Repository.storage dbapi.aio.databases:_directories
         gateway.etcd.accounts:Accounts._by_user node.liveness.support:SupportManager._peers
         node.storage.log.index:LogIndex.logs ranges.state.timestamp_cache:SpanTimestampCache

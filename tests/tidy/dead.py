@@ -15,6 +15,7 @@ DECORATORS += ["@form", "@cast_rule", "@set_function"]  # The binder finds such 
 # Names that are used only from outside the project, with the reason.
 OUTSIDE = {
     "__getattr__": "Python calls it for the lazily imported names of a module",
+    "__instancecheck__": "`isinstance` calls it",
     "__dir__": "Python calls it for `dir(argosy)`",
     **dict.fromkeys(SESSION_FUNCTIONS, "the executor finds the method by the name in the function's entry"),
     "pytest_*": "pytest calls its hooks by their names",

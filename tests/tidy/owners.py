@@ -24,6 +24,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "cbor2": ("node/base/codec.py",),
     "compression": ("node/base/compression.py",),
     "msgspec": (
+        "argosy/api/mapping/equality.py",
+        "argosy/api/mapping/shapes.py",
+        "argosy/api/mapping/typed.py",
         "argosy/api/mapping/values.py",
         "node/base/codec.py",
         "argosy/backup/manifest.py",
@@ -184,7 +187,8 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "datetime": (
-        "argosy/api/mapping/values.py",
+        "argosy/api/mapping/equality.py",
+        "argosy/api/mapping/typed.py",
         "txn/protocol/key_notation.py",
         "txn/protocol/mapping_keys.py",
         "node/base/dates.py",
@@ -229,7 +233,9 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
         "bench/scenarios/local/space.py",
-        "argosy/api/mapping/values.py",
+        "argosy/api/mapping/keys.py",
+        "argosy/api/mapping/typed.py",
+        "sql_lite_frontend/storage/key_spans.py",
         "txn/protocol/key_notation.py",
         "txn/protocol/mapping_keys.py",
         "sql_lite_frontend/base/datatypes/parameters.py",

@@ -19,7 +19,7 @@
 - `timestamps`: the request for a fresh timestamp.
 - `admin`: admin requests to the placement driver.
 - `cluster_version`: the query for the cluster version, which gates new stored bytes.
-- `codec_records`: the rows that name the codec of a mapping or a queue.
+- `codec_records`: the description of a mapping or a queue, and its rows.
 - `interception`: wraps a coroutine to see or replace all its requests.
 - `connection`: the I/O-free connection to a cluster.
 """

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from math import inf
-from typing import IO, NamedTuple
+from typing import IO, Any, NamedTuple
 
 from argosy.node.base.clock import wall_time
 from argosy.node.base.coroutine import Coro
@@ -41,7 +41,9 @@ class ConnectionContext:
     - `leases` is the connection's `LeaseClient`, once it has one (`txn/leases/client.py`).
     - `watches` is likewise its `WatchHub` (`txn/watch/hub.py`).
     - `recipes` is likewise its `RecipeClient` (`txn/recipes/client.py`).
-    - `codec_checks` names the mappings and queues whose recorded codec it has checked.
+    - `codec_checks` has the codec that each check of a mapping's or a queue's description has found.
+    - `row_formats` has the `RowFormat` for the arguments of recent calls of `mapping`.
+    - `extended_mappings` has the prefixes of the mappings in which it has read a field that its type does not know.
     - `is_simulated` means that the simulator runs the connection, so that nothing may use the real time.
     - `cluster_version` is what the placement driver has reported at `version_known_at`, or else the floor.
     """
@@ -55,7 +57,9 @@ class ConnectionContext:
         self.leases: object = None
         self.watches: object = None
         self.recipes: object = None
-        self.codec_checks: set[tuple[str, ...]] = set()
+        self.codec_checks: dict[str, str] = {}
+        self.row_formats: dict[tuple[object, ...], Any] = {}
+        self.extended_mappings: set[bytes] = set()
         self.is_simulated = False
         self.cluster_version, self.version_known_at = CLUSTER_VERSIONS.lowest, -inf
 

@@ -9,7 +9,7 @@ from typing import Any
 from argosy.node.base.coroutine import Signal
 from argosy.ranges.routing.fanout import BATCH_BYTES_MAX, KEY_COST_BYTES
 from argosy.txn.protocol.commit_request import CommitChunk, CommitRequest, ExactCommitRequest
-from argosy.txn.protocol.counters import Addition
+from argosy.txn.protocol.counters import Addition, additions, cbor_positions
 from argosy.txn.protocol.replies import AddRefused, Locked, ReadConflict, TxnAborted
 from argosy.txn.requests.large import LargeNamingPrewrite, LargePrewrite, LargeRefresh
 from argosy.txn.requests.locked_commit import CheckedPrewrite
@@ -71,6 +71,7 @@ class CommitState:
         fields = self.txn_id, self.start_ts, self.priority, min_commit_ts, writes, primary, keys, is_implicit
         adds = tuple([(key, self.adds[key]) for key, _, _ in writes if key in self.adds]) if self.adds else ()
         keeps = self.keeps_leases and bool(adds)
+        cbor = cbor_positions(adds)
         if self.checks is not None:
             since_ts: dict[bytes, int] = {}
             for key, _, _ in writes:
@@ -83,13 +84,16 @@ class CommitState:
                 self.max_commit_ts,
                 adds=adds,
                 keeps_leases=keeps,
+                cbor_adds=cbor,
             )
         if self.lease_by_key:
             lease_ids = tuple([self.lease_by_key.get(write[0], 0) for write in writes])
             if any(lease_ids):
                 kind = LargeNamingPrewrite if self.large_primary else NamingPrewrite
-                return kind(*fields, lease_ids, adds=adds, keeps_leases=keeps)
-        return (LargePrewrite if self.large_primary else Prewrite)(*fields, adds=adds, keeps_leases=keeps)
+                return kind(*fields, lease_ids, adds=adds, keeps_leases=keeps, cbor_adds=cbor)
+        return (LargePrewrite if self.large_primary else Prewrite)(
+            *fields, adds=adds, keeps_leases=keeps, cbor_adds=cbor
+        )
 
     def refresh(self, commit_ts: int, keys: tuple[bytes, ...], spans: tuple[tuple[bytes, bytes], ...]) -> Refresh:
         """Return the Refresh for a part of the read set."""
@@ -129,7 +133,7 @@ def new_commit_state(request: CommitRequest, deadline: float, chunks: tuple[Comm
         reads_in_write_set,
         request.min_commit_ts,
         is_exact,
-        dict(request.adds) if request.adds else None,
+        additions(request.adds, request.cbor_adds) if request.adds else None,
         request.keeps_leases,
     )
 

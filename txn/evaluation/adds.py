@@ -3,18 +3,18 @@
 from argosy.ranges.base.keys import encode_key
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.txn.protocol.counters import KeyAdds
+from argosy.txn.protocol.counters import KeyAdds, additions
 from argosy.txn.protocol.lease_names import is_window
 
 
 def evaluate_adds(
-    mvcc: MvccStorage, adds: KeyAdds, keeps_leases: bool, keys: list[bytes]
+    mvcc: MvccStorage, adds: KeyAdds, cbor_adds: tuple[int, ...], keeps_leases: bool, keys: list[bytes]
 ) -> tuple[dict[bytes, bytes], dict[bytes, int]] | None:
     """Return the sums of those `keys` that have an add, and the leases that they keep, or None if one is refused.
 
     None of the keys may have an intent.
     """
-    addition_by_key = dict(adds)
+    addition_by_key = additions(adds, cbor_adds)
     sums: dict[bytes, bytes] = {}
     kept: dict[bytes, int] = {}
     for key in keys:

@@ -12,7 +12,7 @@ from argosy.ranges.base.keys import encode_key
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.evaluation.entry_bytes import condition_failed
 from argosy.txn.evaluation.put import admit_put, evaluate_put
-from argosy.txn.protocol.counters import REFUSED_VALUE_BYTES, Addition, parse_counter
+from argosy.txn.protocol.counters import REFUSED_VALUE_BYTES
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed, StartTsTooOld
 
 Writers = dict[bytes, int] | None
@@ -60,7 +60,8 @@ def apply_add(
     """Write the sum if the key holds a counter and the sum is in bounds. `refusal` is as in `evaluate_put`."""
     key, prefix = command.key, encode_key(command.key)
     current, version = machine.mvcc.get_versioned(prefix, commit_ts, cut=True)
-    value = Addition(command.amount, *command.bounds).added_to(current)
+    addition = command.addition(command.amount)
+    value = addition.added_to(current)
     if refusal is None and value is None:
         refusal = ConditionFailed(commit_ts, current and current[:REFUSED_VALUE_BYTES], version)
     outcome = evaluate_put(machine, command.txn_id, command.created_ts, key, value, commit_ts, writers, refusal)
@@ -70,5 +71,5 @@ def apply_add(
         return ApplyResult(StartTsTooOld(request_ts))
     # The stored value is the result, because this attempt may be a repetition. It is not a counter only if a client
     # has reused the id of another write, and applying a command must never raise.
-    total = parse_counter(machine.mvcc.get_versioned(prefix, outcome, cut=True)[0]) or 0
+    total = addition.parse(machine.mvcc.get_versioned(prefix, outcome, cut=True)[0]) or 0
     return ApplyResult(Added(outcome, total))

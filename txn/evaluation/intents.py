@@ -97,7 +97,8 @@ def apply_prewrite(
     kept: dict[bytes, int] = {}
     if prewrite.adds:
         unwritten = [key for (key, _, _), own_ts in zip(writes, assigned, strict=True) if not own_ts]
-        if (added := evaluate_adds(machine.mvcc, prewrite.adds, prewrite.keeps_leases, unwritten)) is None:
+        added = evaluate_adds(machine.mvcc, prewrite.adds, prewrite.cbor_adds, prewrite.keeps_leases, unwritten)
+        if added is None:
             return ApplyResult(AddRefused())
         sums, kept = added
         writes = tuple([(key, sums.get(key, value), was_read) for key, value, was_read in writes])

@@ -27,6 +27,7 @@ from argosy.txn.leases.records import (
 )
 from argosy.txn.leases.renewal import expired_error
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX
+from argosy.txn.protocol.counters import Addition
 from argosy.txn.protocol.errors import Aborted, BadInput, VersionMismatch
 
 CONVERSION_POLLS_MAX: Final = 30
@@ -184,10 +185,17 @@ def require_live(transaction: KvTransaction, lease_id: int) -> Coro[None]:
         raise Aborted("transaction aborted because a key whose TTL it keeps has just expired; retry the transaction")
 
 
-def buffer_add(transaction: KvTransaction, key: bytes, amount: object, minimum: object, maximum: object) -> None:
+def buffer_add(
+    transaction: KvTransaction,
+    key: bytes,
+    amount: object,
+    minimum: object,
+    maximum: object,
+    kind: type[Addition] = Addition,
+) -> None:
     """Buffer an add that keeps the key's lease, however the commit evaluates it."""
     _attachments_of(transaction)
-    transaction.add(key, amount, minimum, maximum)
+    transaction.add(key, amount, minimum, maximum, kind)
 
 
 def attach(transaction: KvTransaction, key: bytes, value: bytes, lease_id: int) -> Coro[None]:

@@ -14,7 +14,7 @@ from argosy.txn.leases.attachments import Lifetime, buffered_lifetime, is_lease_
 from argosy.txn.leases.client import lease_client
 from argosy.txn.leases.legacy.search import find_lease, named_lease, search_lease
 from argosy.txn.protocol.config import HEAD_BYTES_MAX
-from argosy.txn.protocol.counters import check_addition
+from argosy.txn.protocol.counters import Addition, check_addition
 from argosy.txn.protocol.errors import VersionMismatch
 from argosy.txn.protocol.lease_names import is_window
 from argosy.txn.protocol.replies import Added, Committed, ConditionFailed
@@ -43,11 +43,19 @@ def put_keeping(database: KvDatabase, key: bytes, value: bytes, if_new: Lifetime
 
 
 def add_keeping(
-    database: KvDatabase, key: bytes, amount: object, if_new: Lifetime, minimum: object = None, maximum: object = None
+    database: KvDatabase,
+    key: bytes,
+    amount: object,
+    if_new: Lifetime,
+    minimum: object = None,
+    maximum: object = None,
+    kind: type[Addition] = Addition,
 ) -> Coro[int]:
     """Add to a counter, and return its new value. Raises NotACounter or OutOfBounds."""
-    range_key, addition = database.keyspace.range_key(key), check_addition(amount, minimum, maximum)
-    command = KeepingAdd(b"", 0, range_key, addition.amount, not any(if_new), False, bounds=addition.bounds)
+    range_key, addition = database.keyspace.range_key(key), check_addition(amount, minimum, maximum, kind)
+    command = KeepingAdd(
+        b"", 0, range_key, addition.amount, not any(if_new), False, bounds=addition.bounds, is_cbor=addition.is_cbor
+    )
     change = partial(addition.require_sum, key)
     while True:
         reply = yield from _send(database, command)
@@ -56,7 +64,7 @@ def add_keeping(
         if type(reply) is ConditionFailed:
             raise addition.refusal(key, reply.value)
         if written := (yield from database.run(partial(_replace, command, change, if_new, None))):
-            return int(written.value)
+            return addition.parse(written.value) or 0
 
 
 def buffer_keeping(transaction: KvTransaction, key: bytes, value: bytes, if_new: Lifetime) -> Coro[None]:

@@ -4,6 +4,8 @@ Internally, expected outcomes are replies (`txn/protocol/replies.py`). They beco
 in starting and stopping a node are in `node/base/errors.py`.
 """
 
+from typing import Any
+
 from argosy.node.base.errors import ArgosyError as ArgosyError
 from argosy.node.base.errors import ClusterTooOld as ClusterTooOld
 from argosy.node.base.errors import InternalError as InternalError
@@ -90,7 +92,14 @@ class BadType(BadInput, TypeError):
 
 @public
 class DecodeError(BadInput):
-    """Bytes are not a packed key, or a mapping's codec cannot decode a stored value. Nothing was changed."""
+    """Bytes are not a packed key, or a mapping's codec cannot decode a stored value. Nothing was changed.
+
+    `key` is the key of the item, or None if the error concerns no single item.
+    """
+
+    def __init__(self, why: str, key: Any = None) -> None:
+        super().__init__(why)
+        self.key = key
 
 
 @public
@@ -109,7 +118,7 @@ class VersionMismatch(ArgosyError):
 
 @public
 class NotACounter(ArgosyError):
-    """The value is not a signed 64-bit integer in decimal, or the sum would not be one. Nothing was written."""
+    """The value is not a signed 64-bit integer, or the sum would not be one. Nothing was written."""
 
 
 @public

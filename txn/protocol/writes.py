@@ -23,3 +23,4 @@ class IntentWrite(TxnWrite):
     reads_in_write_set: bool
     adds: KeyAdds
     keeps_leases: bool
+    cbor_adds: tuple[int, ...]

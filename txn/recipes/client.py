@@ -40,9 +40,9 @@ class RecipeClient:
         """Allow the reuse of a key. No earlier request may still be able to change it."""
         self._reserved.discard(key)
 
-    def next_serial(self) -> int:
+    def next_serial(self, at_least: int = 0) -> int:
         """Return a number above all that this method has returned."""
-        self._serial += 1
+        self._serial = max(self._serial + 1, at_least)
         return self._serial
 
 

@@ -1,19 +1,21 @@
 """A durable work queue, with at-least-once delivery by claims and exactly-once delivery in transactions (rule D5).
 
 An item has a small row that counts its deliveries, and a separate row for its value. Consumers scan and watch only the
-small rows and the claims next to them.
+small rows and the claims next to them. An item that has failed also has a note.
 """
 
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from argosy.node.base.clock import Duration, to_seconds
 from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.spans import after_prefix
+from argosy.node.protocol.versions import OBJECTS_VERSION
 from argosy.ranges.base.keys import COORDINATION_SPACE
-from argosy.txn.client.codec_records import UNKNOWN_CODEC, CodecRecord
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.codec_records import CodecRecord
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
@@ -35,16 +37,39 @@ ID_DIGITS: Final = 28  # The keys of an item's rows end with its id.
 FRESH_LEASE_FRACTION: Final = 0.9  # A claim starts with at least this much of its visibility timeout.
 MAX_BACKOFF_SECONDS: Final = 3_600.0
 _VALUES: Final = b"value/"
+_NOTES: Final = b"note/"
 DOUBLINGS_MAX: Final = 64  # More could overflow a float.
+SET_ASIDE_SECONDS: Final = 30.0  # for an item that cannot be decoded. It doubles with each delivery.
+ERROR_CHARACTERS_MAX: Final = 1_000
+SERIAL_BITS: Final = 15  # The serial number in an id has the time of the put, in Unix seconds, above these bits.
+_SERIAL_DIGITS: Final = 12
+_FIRST_PUT_TIME: Final = 1 << 29  # A lower one is in the id of an older release, which only counted.
 
 
 @dataclass(frozen=True, slots=True)
 class QueueItem[V = bytes]:
-    """An item of a queue. `deliveries` counts how often it was handed out, including this time."""
+    """An item of a queue. `deliveries` counts how often it was handed out, including this time.
+
+    That includes the `earlier_deliveries` of a dead letter, in the queues that it came from. `error` is the last error.
+    """
 
     id: str
     value: V
     deliveries: int
+    earlier_deliveries: int = 0
+    error: str | None = None
+
+
+def parse_note(note: bytes | None) -> tuple[int, str | None]:
+    """Return the earlier deliveries and the last error of an item."""
+    count, _, error = (note or b"0").partition(b" ")
+    return int(count), error.decode() or None
+
+
+def put_time(item_id: bytes) -> float | None:
+    """Return when an item was put, by its producer's clock, or None if its id does not tell."""
+    seconds = int(item_id[-_SERIAL_DIGITS:], 16) >> SERIAL_BITS
+    return seconds if seconds >= _FIRST_PUT_TIME else None
 
 
 def codec_record(name: str) -> CodecRecord:
@@ -104,30 +129,44 @@ class KvQueue:
         transaction.put(self._prefix + self._place(delay) + key[-ID_DIGITS:], b"%d" % deliveries)
 
     def pass_on_codec(self, transaction: KvTransaction, target: "KvQueue") -> Coro[None]:
-        """Record this queue's codec for `target`, before items move there. Raises BadInput if that has another."""
+        """Give `target` this queue's description, before items move there. Raises BadInput if its own conflicts."""
         with suppress(PermissionDenied):  # A node of the last release does not let a limited role see the records.
-            codec = yield from codec_record(self.name).read(transaction)
-            if codec and (yield from codec_record(target.name).create(codec, transaction)) not in (
-                codec,
-                UNKNOWN_CODEC,
-            ):
-                raise BadInput(
-                    f"cannot move items from queue {self.name!r} to {target.name!r}, which has another codec"
-                )
+            ours = yield from codec_record(self.name).read(transaction)
+            if ours and (conflict := (yield from codec_record(target.name).extend(ours, transaction)).conflict(ours)):
+                raise BadInput(f"cannot move items from queue {self.name!r} to {target.name!r}, which {conflict}")
 
-    def move(self, transaction: KvTransaction, key: bytes, value: bytes, target: "KvQueue") -> None:
+    def move(self, transaction: KvTransaction, key: bytes, item: QueueItem, target: "KvQueue") -> None:
         """Move the item at `key` to another queue, where it is due at once and has had no delivery."""
-        self.delete(transaction, key)
-        target._write(transaction, ITEMS + key[-ID_DIGITS:], value)
+        self.delete(transaction, key, item)
+        target._write(transaction, ITEMS + key[-ID_DIGITS:], item.value)
+
+    def write_note(self, transaction: KvTransaction, key: bytes, earlier: int, error: str | None) -> Coro[None]:
+        """Record the earlier deliveries and the last error of the item at `key`, if the cluster can store them."""
+        if (yield from has_cluster_version(self.database, OBJECTS_VERSION)):
+            text = (error or "")[:ERROR_CHARACTERS_MAX].encode(errors="backslashreplace")
+            transaction.put(self.note_key(key), b"%d %b" % (earlier, text))
+
+    def set_aside(self, transaction: KvTransaction, item: QueueItem, error: str) -> Coro[None]:
+        """Keep an item that `transaction` has removed, but that cannot be decoded: as a dead letter, or for later."""
+        rows, item_id, own = transaction.in_keyspace(COORDINATION_SPACE), item.id.encode(), _own_deliveries(item)
+        if (target := self._dead_letter) is not None:
+            yield from self.pass_on_codec(rows, target)
+            target._write(rows, ITEMS + item_id, item.value)
+            yield from target.write_note(rows, item_id, item.deliveries, error)
+        else:
+            delay = min(SET_ASIDE_SECONDS * 2 ** min(own - 1, DOUBLINGS_MAX), MAX_BACKOFF_SECONDS)
+            self._write(rows, self._place(delay) + item_id, item.value, own)
+            yield from self.write_note(rows, item_id, item.earlier_deliveries, error)
 
     def _put(self, transaction: KvTransaction, place: bytes, value: bytes) -> Coro[str]:
         yield from transaction.ensure_start_ts()
-        item_id = b"%016x%012x" % (transaction.start_ts, recipe_client(transaction.database).next_serial())
+        serial = recipe_client(transaction.database).next_serial(int(self.database.context.wall_clock()) << SERIAL_BITS)
+        item_id = b"%016x%012x" % (transaction.start_ts, serial)
         self._write(transaction, place + item_id, value)
         return item_id.decode()
 
-    def _write(self, transaction: KvTransaction, suffix: bytes, value: bytes) -> None:
-        transaction.write_many({self._prefix + suffix: b"0", self.value_key(suffix): value})
+    def _write(self, transaction: KvTransaction, suffix: bytes, value: bytes, deliveries: int = 0) -> None:
+        transaction.write_many({self._prefix + suffix: b"%d" % deliveries, self.value_key(suffix): value})
 
     def count(self) -> Coro[int]:
         """Return the number of items, including claimed and delayed ones."""
@@ -151,7 +190,7 @@ class KvQueue:
                 return None
             item = yield from self.read_unclaimed(rows, key)
             if item is not None:
-                self.delete(rows, key)
+                self.delete(rows, key, item)
                 return item
             tried.add(key)
 
@@ -160,18 +199,27 @@ class KvQueue:
 
         An item that has had its last delivery is moved to the dead-letter queue, and gives None too.
         """
-        deliveries, claim, value = yield from transaction.get_many((key, key + CLAIM_SUFFIX, self.value_key(key)))
+        keys = key, key + CLAIM_SUFFIX, self.value_key(key), self.note_key(key)
+        deliveries, claim, value, note = yield from transaction.get_many(keys)
         if deliveries is None or value is None or claim is not None:
             return None
+        earlier, error = parse_note(note)
+        item = QueueItem(key[-ID_DIGITS:].decode(), value, earlier + int(deliveries) + 1, earlier, error)
         if self._dead_letter is not None and int(deliveries) >= self._max_deliveries:
             yield from self.pass_on_codec(transaction, self._dead_letter)
-            self.move(transaction, key, value, self._dead_letter)
+            self.move(transaction, key, item, self._dead_letter)
+            yield from self._dead_letter.write_note(transaction, key, item.deliveries - 1, error)
             return None
-        return QueueItem(key[-ID_DIGITS:].decode(), value, int(deliveries) + 1)
+        return item
 
-    def delete(self, transaction: KvTransaction, key: bytes) -> None:
+    def delete(self, transaction: KvTransaction, key: bytes, item: QueueItem) -> None:
         """Delete the item at `key` when `transaction` commits."""
-        transaction.write_many({key: None, self.value_key(key): None})
+        notes = [self.note_key(key)] if item.earlier_deliveries or item.error else []
+        transaction.write_many(dict.fromkeys([key, self.value_key(key), *notes]))
+
+    def note_key(self, key: bytes) -> bytes:
+        """Return the key of the note of the item at `key`."""
+        return self._prefix + _NOTES + key[-ID_DIGITS:]
 
     def value_key(self, key: bytes) -> bytes:
         """Return the key of the value of the item at `key`."""
@@ -184,8 +232,9 @@ class Claim:
     `token` is the version of the claim's row. A caller that does not see `take` finish should call `abandon`.
     """
 
-    def __init__(self, queue: KvQueue, visibility: object) -> None:
+    def __init__(self, queue: KvQueue, visibility: object, keep_alive: bool = False) -> None:
         self.token = 0
+        self.keeps_alive = keep_alive
         self._queue = queue
         self.database = self._database = queue.database
         self._visibility = _check_visibility(visibility)
@@ -194,7 +243,8 @@ class Claim:
         self._attempt: KvTransaction | None = None
         self._abandoned = False
         self._has_acknowledged = False  # in a transaction that may not have committed
-        self._deliveries = 0
+        self._item = QueueItem("", b"", 0)  # the claimed item, without its value
+        self._error: str | None = None  # the error that a release records
         self._delay = 0.0  # the time for which a release hides the item
 
     def take(self, timeout: float | None) -> Coro[QueueItem]:
@@ -215,7 +265,7 @@ class Claim:
             assert attempt is not None, "a claim was tried without a transaction"
             if item is not None:
                 self._key, self.token = key, attempt.timestamp
-                self._deliveries = item.deliveries
+                self._item = replace(item, value=b"")
                 return item
             unavailable_at[key] = attempt.start_ts
             spread = spread or attempt.priority != attempt.start_ts
@@ -226,7 +276,7 @@ class Claim:
             if self._lease is None or self._lease.remaining() < FRESH_LEASE_FRACTION * self._visibility:
                 if self._lease is not None:
                     yield from self._lease.revoke()
-                self._lease = yield from lease_client(self._database).grant(self._visibility, keep_alive=False)
+                self._lease = yield from lease_client(self._database).grant(self._visibility, self.keeps_alive)
             lease_id = self._lease.id
             return (yield from self._database.run(lambda transaction: self._claim(transaction, key, lease_id)))
         except LeaseExpired:
@@ -241,7 +291,7 @@ class Claim:
         item = yield from self._queue.read_unclaimed(transaction, key)
         if item is not None:
             yield from attach(transaction, key + CLAIM_SUFFIX, b"", lease_id)
-            transaction.put(key, b"%d" % item.deliveries)
+            transaction.put(key, b"%d" % _own_deliveries(item))
         return item
 
     @property
@@ -255,14 +305,29 @@ class Claim:
     def ack(self, transaction: KvTransaction | None = None) -> Coro[None]:
         """Delete the item, in `transaction` or in one of its own. Raises LockLost if the claim has ended."""
         if transaction is None:
-            return self._database.run(lambda own: self._delete(own, self.guard(own)))
+            return self._ack_alone()
         return self._delete(transaction.in_keyspace(COORDINATION_SPACE), self.guard(transaction))
+
+    def _ack_alone(self) -> Coro[None]:
+        try:
+            yield from self._database.run(lambda own: self._delete(own, self.guard(own)))
+        finally:
+            self._stop_renewing()
+
+    def _stop_renewing(self) -> None:
+        if self.keeps_alive and self._lease is not None:
+            self._lease.abandon()
+
+    def end_renewals(self) -> Coro[None]:
+        """Let the visibility timeout run out, if the item is still claimed."""
+        self._stop_renewing()
+        yield from ()
 
     def _delete(self, transaction: KvTransaction, check_guard: Coro[None]) -> Coro[None]:
         yield from check_guard
         assert self._lease is not None, "only an item that was taken can be acknowledged"
         yield from delete_with_only_key(transaction, self._lease.id, self._key + CLAIM_SUFFIX)
-        self._queue.delete(transaction, self._key)
+        self._queue.delete(transaction, self._key, self._item)
         self._has_acknowledged = True
 
     def extend(self) -> Coro[None]:
@@ -276,18 +341,33 @@ class Claim:
                 return
             raise LockLost(f"{self._description} has ended, so another consumer may have taken the item") from None
 
-    def delay_release(self, delay: Duration | None = None) -> None:
-        """Let `release` and `abandon` hide the item for `delay`, or else for the queue's backoff. Raises BadInput."""
-        self._delay = self._queue.retry_delay(self._deliveries, delay)
+    def set_aside(self, item: QueueItem, error: str) -> Coro[None]:
+        """End the claim on an item that cannot be decoded, as `KvQueue.set_aside` describes."""
+
+        def replace_item(transaction: KvTransaction) -> Coro[None]:
+            yield from self.ack(transaction)
+            yield from self._queue.set_aside(transaction, item, error)
+
+        with suppress(LockLost):  # The next consumer does it.
+            yield from self._database.run(replace_item)
+        self._stop_renewing()
+
+    def delay_release(self, delay: Duration | None = None, error: str | None = None) -> None:
+        """Let `release` and `abandon` record `error`, and hide the item for `delay` or the backoff. Raises BadInput."""
+        self._delay, self._error = self._queue.retry_delay(_own_deliveries(self._item), delay), error
 
     def _postpone(self, transaction: KvTransaction) -> Coro[None]:
         yield from self.guard(transaction)
-        self._queue.postpone(transaction, self._key, self._deliveries, self._delay)
+        if self._delay:
+            self._queue.postpone(transaction, self._key, _own_deliveries(self._item), self._delay)
+        if self._error:
+            yield from self._queue.write_note(transaction, self._key, self._item.earlier_deliveries, self._error)
         transaction.delete(self._key + CLAIM_SUFFIX)
 
     def release(self) -> Coro[None]:
         """End the claim, so that the item is delivered again unless it was acknowledged."""
-        if self._delay:
+        self._stop_renewing()
+        if self._delay or self._error:
             with suppress(LockLost):  # The item was acknowledged, or is back in the queue already.
                 yield from self._database.run(self._postpone)
         if self._lease is not None:
@@ -309,6 +389,11 @@ class Claim:
             except TRANSIENT_ERRORS:
                 pass
             yield Sleep(RETRY_SECONDS)
+
+
+def _own_deliveries(item: QueueItem) -> int:
+    """Return the deliveries in the item's present queue, which alone count for its limit and its backoff."""
+    return item.deliveries - item.earlier_deliveries
 
 
 def _check_delay(duration: object, name: str = "delay") -> float:

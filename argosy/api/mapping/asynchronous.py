@@ -1,20 +1,31 @@
 """`AsyncObjectMapping`, the mapping of the async API. `ObjectMapping` binds its methods."""
 
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
+from functools import partial
+from itertools import batched, chain
 from typing import Any, NoReturn, cast, overload
 
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.rows import MISSING, RowFormat, pairs
 from argosy.node.base.clock import Duration
+from argosy.node.protocol.versions import OBJECTS_VERSION
+from argosy.txn.client.cluster_version import has_cluster_version
+from argosy.txn.client.commit.autocommit import check_version
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
-from argosy.txn.protocol.errors import BadInput, BadType
+from argosy.txn.protocol.errors import BadInput, BadType, VersionMismatch
 from argosy.txn.protocol.mapping_keys import Key
 lazy from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
 lazy from argosy.api.coordination.leases import LeaseBase, keep_put
 lazy from argosy.api.coordination.watch import new_watch
+lazy from argosy.api.mapping.adds import CborItemAddition, JsonItemAddition, RefusedAdd
 lazy from argosy.api.mapping.watch import AsyncMappingWatch
+lazy from argosy.txn.leases.attachments import Lifetime, buffer_add
+lazy from argosy.txn.leases.keeping import add_keeping
+lazy from argosy.txn.leases.records import check_key_ttl
 lazy from argosy.txn.protocol.counters import check_addition
+
+MERGED_ROWS_MAX = 256  # in one transaction of `batch`
 
 
 class AsyncObjectMapping[K: Key = Any, V = Any]:
@@ -40,6 +51,24 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     async def _check_codec(self, writing: bool = False) -> None:
         if not self._format.is_checked(self._owner._core, writing):
             await self._runner.run(self._format.check(self._reader, writing))
+
+    async def _check_bounds(self, start: Key | None, end: Key | None) -> None:
+        if start is not None or end is not None:
+            await self._runner.run(self._format.check_bounds(self._owner._read_txn(), start, end))
+
+    async def _encode(self, key: K, value: object) -> bytes:
+        if not self._format.is_checked(self._owner._core, writing=True):
+            self._format.encode_value(key, value)  # A value that is refused must not record a codec.
+            await self._check_codec(writing=True)
+        return self._format.encode_value(key, value)
+
+    async def _merged(self, transaction: AsyncTransaction, rows: dict[bytes, bytes]) -> dict[bytes, bytes]:
+        """Return new rows with the fields of the stored ones that the type does not know."""
+        row_format, found = self._format, await transaction.get_many(rows)
+        return {
+            row_key: row_format.merge_value(row_format.decode_key(row_key), stored, data)
+            for (row_key, data), stored in zip(rows.items(), found, strict=True)
+        }
 
     async def _decode(self, key: K, data: bytes | None, default: Any = None) -> Any:
         if data is None:
@@ -88,7 +117,9 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
 
     async def count(self, start: Key | None = None, end: Key | None = None, *, prefix: Key | None = None) -> int:
         """Return the number of items that `scan` would yield, without fetching them."""
-        return await self._owner.count(*self._format.span(start, end, prefix))
+        span = self._format.span(start, end, prefix)
+        await self._check_bounds(start, end)
+        return await self._owner.count(*span)
 
     async def is_empty(self) -> bool:
         """Return whether the mapping has no items. This reads at most one."""
@@ -103,11 +134,11 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         after: Key | None = None,
         reverse: bool = False,
         limit: int | None = None,
-    ) -> AsyncIterator[tuple[K, V]]:
+    ) -> _Decoded[tuple[K, V]]:
         """Iterate over the (key, value) pairs with `start <= key < end`, as `ObjectMapping.scan` does."""
-        span, last = self._format.span(start, end, prefix), self._format.encode_bound(after)
+        span, last = self._format.span(start, end, prefix), self._format.encode_after(after)
         rows = self._owner.scan(*span, after=last, reverse=reverse, limit=limit)
-        return _Decoded(rows, self._format.decode_item, self)
+        return _Decoded(rows, self._format.decode_item, self, partial(self._check_bounds, start, end))
 
     def watch(
         self,
@@ -119,7 +150,7 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> AsyncMappingWatch:
+    ) -> AsyncMappingWatch[K, V]:
         """Watch items, as `ObjectMapping.watch` does: `async with mapping.watch() as watch:`."""
         if not isinstance(core := self._reader, KvDatabase):
             raise BadInput("a watch outlives a transaction; call db.mapping(name).watch(after=tx.timestamp) instead")
@@ -129,17 +160,25 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
             watch = new_watch(core, self._format.encode_key(key), None, None, None, after, previous, progress)
         else:
             raise BadInput("a watch takes either a key, or a span given by prefix, start or end, but not both")
-        return AsyncMappingWatch(self._runner, watch, core, self._format, bool(previous))
+        row_format = self._format
+        return AsyncMappingWatch(
+            self._runner,
+            watch,
+            core,
+            row_format,
+            bool(previous),
+            lambda: row_format.check_bounds(core.begin(), start, end),
+        )
 
-    def keys(self) -> AsyncIterator[K]:
+    def keys(self) -> _Decoded[K]:
         """Iterate over the keys."""
         return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_key(row[0]))
 
-    def values(self) -> AsyncIterator[V]:
+    def values(self) -> _Decoded[V]:
         """Iterate over the values."""
         return _Decoded(self._owner.scan(prefix=self.prefix), lambda row: self._format.decode_item(row)[1], self)
 
-    def items(self) -> AsyncIterator[tuple[K, V]]:
+    def items(self) -> _Decoded[tuple[K, V]]:
         """Iterate over the (key, value) pairs."""
         return self.scan()
 
@@ -147,7 +186,7 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """Return all items as a `dict` in memory, from one scan."""
         return {key: value async for key, value in self.scan()}
 
-    def __aiter__(self) -> AsyncIterator[K]:
+    def __aiter__(self) -> _Decoded[K]:
         return self.keys()
 
     async def __getitem__(self, key: K) -> V:
@@ -173,16 +212,43 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
 
         The options are those of a database's `put`. A transaction takes all but `if_version`.
         """
-        row_key, data = self._format.encode_key(key), self._format.encode_value(key, value)
-        await self._check_codec(writing=True)
-        if isinstance(self._owner, AsyncDatabase) or if_version is not None:
-            database = self._database("if_version", "compare the result of get_versioned")
-            return await database.put(row_key, data, if_version=if_version, lease=lease, ttl=ttl, keep_ttl=keep_ttl)
+        row_format, owner = self._format, self._owner
+        row_key, is_checked = row_format.encode_key(key), row_format.is_checked(owner._core, writing=True)
+        data = row_format.encode_value(key, value) if is_checked else await self._encode(key, value)
+        if if_version is not None:
+            self._database("if_version", "compare the result of get_versioned")
+        if row_format.must_merge:
+            write = partial(self._put_merged, key, data, if_version, lease, ttl, keep_ttl)
+            transaction = await owner._atomically(write)
+            return None if transaction is owner else transaction.timestamp
+        if isinstance(owner, AsyncDatabase):
+            return await owner.put(row_key, data, if_version=if_version, lease=lease, ttl=ttl, keep_ttl=keep_ttl)
         if keep_ttl:
-            await self._runner.run(keep_put(self._owner._txn, row_key, data, lease, ttl))
+            await self._runner.run(keep_put(owner._txn, row_key, data, lease, ttl))
         else:
-            self._owner.put(row_key, data, lease=lease, ttl=ttl)
+            owner.put(row_key, data, lease=lease, ttl=ttl)
         return None
+
+    async def _put_merged(
+        self,
+        key: K,
+        data: bytes,
+        if_version: int | None,
+        lease: LeaseBase | int | None,
+        ttl: Duration | None,
+        keep_ttl: bool,
+        transaction: AsyncTransaction,
+    ) -> AsyncTransaction:
+        row_key = self._format.encode_key(key)
+        stored, version = await transaction.get_versioned(row_key)
+        if if_version is not None and version != check_version(if_version):
+            raise VersionMismatch(stored, version)
+        data = self._format.merge_value(key, stored, data)
+        if keep_ttl:
+            await transaction._runner.run(keep_put(transaction._txn, row_key, data, lease, ttl))
+        else:
+            transaction.put(row_key, data, lease=lease, ttl=ttl)
+        return transaction
 
     @checked_at_commit(calls_of_reader)
     async def add(
@@ -196,25 +262,33 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
     ) -> int | Any:
         """Add to the integer at `key`, as `add` of a database or a transaction does. Only the first returns the sum.
 
-        With the codec "json", adds neither conflict nor wait. With any other, an add locks the item and reads it.
+        Adds neither conflict nor wait. An add locks the item and reads it only with a custom codec, with a type other
+        than `int`, or with `ttl` in a transaction.
         """
-        row_key, addition = self._format.encode_key(key), check_addition(amount, minimum, maximum)
+        row_key, addition = self._format.encode_key(key), check_addition(amount, minimum, maximum, JsonItemAddition)
+        lifetime = Lifetime(ttl=0.0 if ttl is None else check_key_ttl(ttl))
         await self._check_codec(writing=True)
-        if self._format.has_counters and isinstance(self._owner, AsyncDatabase):
-            return await self._owner.add(row_key, amount, minimum=minimum, maximum=maximum, ttl=ttl)
-        if self._format.has_counters and ttl is None:
-            self._owner.add(row_key, amount, minimum=minimum, maximum=maximum)
+        owner, core = self._owner, self._owner._core
+        kind = CborItemAddition if self._format.codec_name == "cbor" else JsonItemAddition
+        is_blind = self._format.has_counters and (ttl is None or isinstance(owner, AsyncDatabase))
+        if is_blind and kind is CborItemAddition and core.context.cluster_version < OBJECTS_VERSION:
+            is_blind = await self._runner.run(has_cluster_version(core, OBJECTS_VERSION))
+        if is_blind and isinstance(owner, AsyncDatabase):
+            return await self._runner.run(add_keeping(core, row_key, amount, lifetime, minimum, maximum, kind))
+        if is_blind:
+            buffer_add(owner._read_txn(), row_key, amount, minimum, maximum, kind)
             return None
 
-        async def add_locked(transaction: AsyncTransaction) -> int:
-            value = await self._decode(key, await transaction.get(row_key, for_update=True), 0)
-            total = int(addition.require_sum(row_key, repr(value).encode()))
-            data = self._format.encode_value(key, total)
+        async def add_locked(transaction: AsyncTransaction) -> int | None:
+            value = repr(await self._decode(key, await transaction.get(row_key, for_update=True), 0)).encode()
+            if (total := addition.added_to(value)) is None:
+                transaction._txn.add_guard(RefusedAdd(addition, row_key, value))
+                return None
+            data = self._format.encode_value(key, int(total))
             await transaction._runner.run(keep_put(transaction._txn, row_key, data, None, ttl))
-            return total
+            return int(total) if isinstance(owner, AsyncDatabase) else None
 
-        total = await self._owner._atomically(add_locked)
-        return total if isinstance(self._owner, AsyncDatabase) else None
+        return await owner._atomically(add_locked)
 
     async def ttl(self, key: K) -> float | None:
         """Return the seconds until `key` expires, `math.inf` if it is permanent, or None if it does not exist."""
@@ -246,7 +320,9 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """Delete the items that `scan` would yield, and return their number. Outside a transaction it is not atomic."""
         if start is None and end is None and prefix is None:
             raise BadInput("delete_range needs start, end or prefix; to delete every item, call clear")
-        return await self._owner.delete_range(*self._format.span(start, end, prefix))
+        span = self._format.span(start, end, prefix)
+        await self._check_bounds(start, end)
+        return await self._owner.delete_range(*span)
 
     @overload
     async def pop(self, key: K) -> V: ...
@@ -294,9 +370,7 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
             data = await transaction.get(row_key)
             if data is not None:
                 return await self._decode(key, data)
-            data = self._format.encode_value(key, default)
-            await self._check_codec(writing=True)
-            transaction.put(row_key, data)
+            transaction.put(row_key, await self._encode(key, default))
             return default
 
         return cast(V, await self._owner._atomically(get_or_put))
@@ -306,11 +380,11 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         """Store all items or none. Takes the arguments of `dict.update`. Raises `BadInput` beyond one transaction."""
         if isinstance(items, AsyncObjectMapping):
             raise TypeError("update cannot read an async mapping; pass [item async for item in mapping.items()]")
-        rows = self._format.encode_update(items, named)
         await self._check_codec(writing=True)
+        rows = self._format.encode_update(items, named)
 
         async def write(transaction: AsyncTransaction) -> None:
-            transaction._txn.write_many(rows)
+            transaction._txn.write_many(await self._merged(transaction, rows) if self._format.must_merge else rows)
 
         await self._owner._atomically(write)
 
@@ -336,7 +410,26 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         database, encoder = self._database("batch", "call update"), self._format
         await self._check_codec(writing=True)
         rows = ((encoder.encode_key(key), encoder.encode_value(key, value)) for key, value in pairs(items, {}))
-        return await database.batch(rows, progress, ttl=ttl)
+        held_back: list[Row] = []
+
+        def replacing_rows() -> Iterator[Row]:  # `items` may itself read the first unknown field.
+            for row in rows:
+                if encoder.must_merge:
+                    held_back.append(row)
+                    return
+                yield row
+
+        async def write(transaction: AsyncTransaction, chunk: tuple[Row, ...]) -> None:
+            for row_key, data in (await self._merged(transaction, dict(chunk))).items():
+                transaction.put(row_key, data, ttl=ttl)
+
+        written = await database.batch(replacing_rows(), progress, ttl=ttl)
+        for chunk in batched(chain(held_back, rows), MERGED_ROWS_MAX, strict=False):
+            await database.run(write, chunk)
+            written += len(chunk)
+            if progress is not None:
+                progress(written)
+        return written
 
     # -- Syntax that cannot be awaited -------------------------------------------------------------------------------
 
@@ -373,19 +466,34 @@ def _not_awaitable(replacement: str) -> TypeError:
 
 
 class _Decoded[T]:
-    """An async iterator that decodes each row of a scan. It first checks the codec of the `unchecked` mapping."""
+    """An async iterator that decodes each row of a scan. Unlike a generator, it can go on after a `DecodeError`.
+
+    It awaits `prepare` before the scan, and checks the codec of the `unchecked` mapping at the first row.
+    """
 
     def __init__(
-        self, rows: AsyncIterator[Row], decode: Callable[[Row], T], unchecked: AsyncObjectMapping | None = None
+        self,
+        rows: AsyncGenerator[Row],
+        decode: Callable[[Row], T],
+        unchecked: AsyncObjectMapping | None = None,
+        prepare: Callable[[], Awaitable[None]] | None = None,
     ) -> None:
-        self._rows, self._decode, self._unchecked = rows, decode, unchecked
+        self._rows, self._decode, self._unchecked, self._prepare = rows, decode, unchecked, prepare
 
     def __aiter__(self) -> _Decoded[T]:
         return self
 
     async def __anext__(self) -> T:
+        if self._prepare is not None:
+            await self._prepare()
+            self._prepare = None
         row = await anext(self._rows)
         if self._unchecked is not None:
             await self._unchecked._check_codec()
             self._unchecked = None
         return self._decode(row)
+
+    async def aclose(self) -> None:
+        """End the scan."""
+        self._prepare = None
+        await self._rows.aclose()

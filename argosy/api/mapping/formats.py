@@ -1,14 +1,15 @@
-"""The format of the values of one mapping or queue: their conversion, and its check against the recorded codec."""
+"""The format of the values of one mapping or queue: their conversion, and its check against the description."""
 
 from functools import partial
 from typing import Any
 
 from argosy.api.arguments import as_bytes
+from argosy.api.mapping.typed import TypedCodec, Upgrade, schema_of
 from argosy.api.mapping.values import CodecChoice, choose_codec
 from argosy.node.base.coroutine import Coro
 from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.interrupts import deferred_errors, is_from_handler, raise_deferred
-from argosy.txn.client.codec_records import UNKNOWN_CODEC, CodecRecord
+from argosy.txn.client.codec_records import BUILT_IN_CODECS, UNKNOWN_CODEC, CodecRecord, Description
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.keyspace import check_value
 from argosy.txn.client.transaction import KvTransaction
@@ -19,21 +20,41 @@ CHECKS_MAX = 100_000  # A connection that has passed this many checks forgets th
 
 
 class ValueFormat:
-    """The codec and the type of the values. A connection checks the codec once for reading, and once for writing."""
+    """The codec and the type of the values. A connection checks them once for reading, and once for writing.
 
-    def __init__(self, record: CodecRecord, codec: CodecChoice, value_type: object) -> None:
-        self.name = record.name
-        self.record = record
-        self.codec_name, self._codec = choose_codec(codec, value_type)
-        # The ranges can add to decimal numbers, which is how JSON writes integers.
-        self.has_counters = self.codec_name == "json" and value_type in (Any, int)
-        reading = (record.kind, self.name, self.codec_name)
-        self._checks = reading, (*reading, "writing")
+    Without a `codec`, the format has the recorded one from its check on, and otherwise CBOR.
+    """
+
+    def __init__(
+        self, record: CodecRecord, codec: CodecChoice | None, value_type: object, upgrade: Upgrade | None = None
+    ) -> None:
+        if upgrade is not None and (value_type is Any or not callable(upgrade)):
+            raise BadType("upgrade must be a function, and needs the type of the values after the name")
+        self.name, self.record, self._items = record.name, record, record.items
+        self._schema, self._upgrade = None if value_type is Any else schema_of(value_type), upgrade
+        self._shapes = self._schema and self._schema.shapes
+        self._use_codec("cbor" if codec is None else codec)
+        self._expect(UNKNOWN_CODEC if codec is None else self.codec_name)
+        self._extended: set[bytes] = set()  # The check replaces it with the connection's set.
+
+    def _expect(self, codec: str) -> None:
+        self._wanted = Description(codec, self._schema.positions if self._schema else ())
+        reading = repr((self._items, *self._wanted))  # A str is hashed only once.
+        self._checks = reading, f"{reading} writing"
+
+    def _use_codec(self, choice: Any) -> None:
+        self.codec_name, self._codec = choose_codec(choice)
+        self._typed = self._schema and TypedCodec(self._schema, self._codec, self._upgrade)
+
+    @property
+    def must_merge(self) -> bool:
+        """Whether the connection has read an item with a field that its type does not know. Ask after a check."""
+        return self._shapes is not None and self._items in self._extended
 
     def encode_value(self, key: object, value: object) -> bytes:
         """Return the stored form of a value. Raises BadInput."""
         try:
-            data = as_bytes(self._codec.dumps(value))
+            data = as_bytes((self._typed or self._codec).dumps(value))
             check_value(data)
         except Exception as error:  # A caller's codec may raise anything.
             if is_from_handler(error):
@@ -42,16 +63,28 @@ class ValueFormat:
             raise error_class(f"cannot store the value for {self.describe(key)}: {_reason(error)}") from error
         return data
 
+    def merge_value(self, key: object, stored: bytes | None, data: bytes) -> bytes:
+        """Return the result of `encode_value` with the unknown fields of the stored value. Raises BadInput."""
+        try:
+            return data if stored is None or self._typed is None else self._typed.merge(stored, data)
+        except ValueError as error:
+            if is_from_handler(error):
+                raise
+            advice = "write it with the newer type, or drop those fields with `upgrade`"
+            raise BadInput(f"cannot store the value for {self.describe(key)}: {_reason(error)}; {advice}") from error
+
     def decode_value(self, key: object, data: bytes) -> Any:
         """Return the value that is stored as `data`. Raises DecodeError."""
         try:
-            return self._codec.loads(data)
+            typed = self._typed
+            return self._codec.loads(data) if typed is None else typed.loads(data, self._extended, self._items)
         except Exception as error:
             if is_from_handler(error):
                 raise
             raise DecodeError(
                 f"cannot decode the value of {self.describe(key)}: {_reason(error)}; open the {self.record.kind} with "
-                "the type and the codec that wrote it, or overwrite or delete the item"
+                "the type and the codec that wrote it, or overwrite or delete the item",
+                key,
             ) from error
         finally:
             if deferred_errors:
@@ -62,46 +95,60 @@ class ValueFormat:
         return f"key {shorten(repr(key))} of mapping {self.name!r}"
 
     def is_checked(self, database: KvDatabase, writing: bool = False) -> bool:
-        """Return whether the connection has passed `check`."""
-        return self._checks[writing] in database.context.codec_checks
+        """Return whether the connection has passed `check`. If so, adopt its result."""
+        context = database.context
+        self._extended = context.extended_mappings
+        if (codec := context.codec_checks.get(self._checks[writing])) is None:
+            return False
+        if codec != self.codec_name:
+            self._use_codec(codec)
+        return True
 
     def check(self, reader: KvDatabase | KvTransaction, writing: bool = False) -> Coro[None]:
-        """Raise BadInput if another codec is recorded. Run this before writing a value, and after reading one.
+        """Raise BadInput if the description conflicts. Run this before writing a value, and after reading one.
 
-        A writer records the codec of an empty mapping or queue. That is no part of its transaction, with which other
-        first writers would otherwise conflict.
+        A writer adds to the description. That is no part of its transaction, with which other first writers would
+        otherwise conflict.
         """
         database = reader if isinstance(reader, KvDatabase) else reader.database
         if writing and isinstance(reader, KvTransaction):
             reader.state.require_writable()
         try:
-            if writing:
-                found: bytes | None = yield from database.run(partial(self.record.create, self.codec_name.encode()))
-            elif (
-                isinstance(reader, KvTransaction) and reader.state.read_only and not reader.state.activity.is_historical
-            ):
-                found = yield from self.record.read(reader)  # It may have to do without a leader.
-            else:  # The record may be newer than the snapshot of a transaction, which would still see its own items.
-                found = yield from self.record.read(database.begin())
+            found = yield from (database.run(self._extend) if writing else self.record.read(_snapshot_for(reader)))
         except PermissionDenied:  # A role's prefix may cover the items alone. If not, their own access is refused.
-            found = UNKNOWN_CODEC
+            found = Description(UNKNOWN_CODEC)
         except OutcomeUnknown as error:  # Its ticket is not that of the caller's write.
             raise Unavailable(f"timed out recording the codec of {self.record.kind} {self.name!r}") from error
-        if found not in (None, UNKNOWN_CODEC, self.codec_name.encode()):
+        if found is None:
+            return
+        codec = self._wanted.codec or (found.codec if found.codec in BUILT_IN_CODECS else "cbor")
+        if conflict := found.conflict(self._wanted._replace(codec=codec)):
             raise (BadInput if writing else DecodeError)(
-                f"{self.record.kind} {self.name!r} was written with the codec {_reason(found.decode('latin-1'))!r}, "
-                f"not {self.codec_name!r}; pass that codec, or replace the record with db.set_codec"
+                f"{self.record.kind} {self.name!r} {conflict}; open it with the type and the codec that wrote it, or "
+                "replace the record with db.set_codec"
             )
-        if found is not None:
-            if len(database.context.codec_checks) >= CHECKS_MAX:
-                database.context.codec_checks.clear()
-            database.context.codec_checks.update(self._checks[: 1 + writing])
+        checks = database.context.codec_checks
+        if len(checks) >= CHECKS_MAX:
+            checks.clear()
+        checks.update(dict.fromkeys(self._checks[: 1 + writing], codec if not self._wanted.codec else self.codec_name))
+        self.is_checked(database)
+
+    def _extend(self, transaction: KvTransaction) -> Coro[Description | None]:
+        return self.record.extend(self._wanted, transaction, default_codec="cbor")
+
+
+def _snapshot_for(reader: KvDatabase | KvTransaction) -> KvTransaction:
+    if isinstance(reader, KvDatabase):
+        return reader.begin()
+    if reader.state.read_only and not reader.state.activity.is_historical:
+        return reader  # It may have to do without a leader.
+    return reader.database.begin()  # The record may be newer than a snapshot that still sees its own items.
 
 
 def replace_record(database: KvDatabase, record: CodecRecord, codec: str | None) -> Coro[None]:
     """Overwrite or delete a record, and let this connection check it again."""
     try:
-        yield from database.run(partial(record.replace, None if codec is None else codec.encode()))
+        yield from database.run(partial(record.replace, codec))
     finally:
         database.context.codec_checks.clear()
 

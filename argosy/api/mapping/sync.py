@@ -1,6 +1,7 @@
 """`ObjectMapping`, the mapping of the sync API, and its views."""
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
+from operator import itemgetter
 from typing import Any, Self, overload
 
 from argosy.api.blocking import blocking, finish
@@ -55,7 +56,8 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
         data = self._owner.get(self._format.encode_key(key))
         if data is None:
             return default
-        self._check_codec()
+        if not self._format.is_checked(self._owner._core):
+            self._check_codec()
         return self._format.decode_value(key, data)
 
     get_many = blocking(AsyncObjectMapping[K, V].get_many)
@@ -77,9 +79,10 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
 
         A bound of None is unbounded, and `limit` caps the number of items. `prefix` is a str, bytes or tuple, and
         restricts the scan to keys of that type that start with it. With `after`, the scan continues behind that key, in
-        its own direction.
+        its own direction. An item that cannot be decoded raises `DecodeError`, after which the iterator can go on.
         """
-        span, last = self._format.span(start, end, prefix), self._format.encode_bound(after)
+        span, last = self._format.span(start, end, prefix), self._format.encode_after(after)
+        finish(self._twin._check_bounds(start, end))
         return map(
             self._format.decode_item, self._checked(self._owner.scan(*span, after=last, reverse=reverse, limit=limit))
         )
@@ -103,7 +106,7 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
         after: int | None = None,
         previous: bool = False,
         progress: bool = False,
-    ) -> MappingWatch:
+    ) -> MappingWatch[K, V]:
         """Watch all items, or `key`, or the items that `scan` would yield: `with mapping.watch() as watch:`.
 
         The other arguments are those of a database's `watch`. The changes have decoded keys and values.
@@ -150,10 +153,10 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
         return self._format.encode_key(key) in self._owner
 
     def __iter__(self) -> Iterator[K]:
-        return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix))
+        return map(self._format.decode_key, map(itemgetter(0), self._owner.scan(prefix=self.prefix)))
 
     def __reversed__(self) -> Iterator[K]:
-        return (self._format.decode_key(key) for key, _ in self._owner.scan(prefix=self.prefix, reverse=True))
+        return map(self._format.decode_key, map(itemgetter(0), self._owner.scan(prefix=self.prefix, reverse=True)))
 
     def __len__(self) -> int:
         return self.count()
@@ -171,7 +174,6 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
     delete_range = blocking(AsyncObjectMapping[K, V].delete_range)
     batch = blocking(AsyncObjectMapping[K, V].batch)
     popitem = blocking(AsyncObjectMapping[K, V].popitem)
-    setdefault = blocking(AsyncObjectMapping[K, V].setdefault)
     update = blocking(AsyncObjectMapping[K, V].update)
     clear = blocking(AsyncObjectMapping[K, V].clear)
 
@@ -198,6 +200,10 @@ class ObjectMapping[K: Key = Any, V = Any](MutableMapping[K, V]):
         """Delete `key` and return its value. If it is missing, return `default`, or raise KeyError without one."""
         return finish(self._twin.pop(key, default))
 
+    def setdefault(self, key: K, default: V | None = None) -> V:
+        """Return the value of `key`. If it is missing, store and return `default`."""
+        return finish(self._twin.setdefault(key, default))
+
     def __ior__(self, items: Mapping[K, V] | Iterable[tuple[K, V]]) -> Self:
         self.update(items)
         return self
@@ -219,10 +225,10 @@ class _Keys(_View, KeysView[Any]):
 
 class _Values(_View, ValuesView[Any]):
     def __iter__(self) -> Iterator[Any]:
-        return (value for _, value in self._mapping.scan())
+        return map(itemgetter(1), self._mapping.scan())
 
     def __reversed__(self) -> Iterator[Any]:
-        return (value for _, value in self._mapping.scan(reverse=True))
+        return map(itemgetter(1), self._mapping.scan(reverse=True))
 
     def __contains__(self, value: object) -> bool:
         return value in iter(self)

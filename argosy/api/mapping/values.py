@@ -1,38 +1,29 @@
-"""The codecs of values: CBOR, JSON or an object that the caller supplies, with or without the values' type."""
+"""The codecs of plain data: CBOR, JSON or an object that the caller supplies."""
 
 import json
-import reprlib
 from collections.abc import Collection, Mapping
-from dataclasses import fields, is_dataclass
-from datetime import timedelta
-from decimal import Decimal
+from dataclasses import is_dataclass
 from enum import Enum
 from itertools import count
 from typing import Any, Literal, Protocol
-from uuid import UUID
 
 import msgspec
 
-from argosy.api.arguments import as_bytes
+from argosy.api.mapping.equality import COMMON_SCALARS, is_model, require_equal
 from argosy.node.base.codec import OBJECT_INTEGER_BYTES_MAX, decode_object, encode_object, tag_tuples
-from argosy.node.base.dates import date, datetime, hide_date_classes
 from argosy.node.base.nesting import shallow_json
 from argosy.ranges.base.config import VALUE_BYTES_MAX
 from argosy.txn.protocol.errors import BadInput, BadType
 
-__dir__ = hide_date_classes(globals())
-
 DEPTH_MAX = 100  # containers inside each other
+SMALL_DEPTH, SMALL_ELEMENTS = 5, 10_000  # Such a value is far from the limits, even if it shares its parts.
 # A set is a tag around an array, and the innermost value may be a tagged array of tagged integers.
 CBOR_DEPTH_MAX = 2 * DEPTH_MAX + 4
 # The modules whose `loads` can execute the stored bytes.
 UNSAFE_MODULES = frozenset(("pickle", "_pickle", "cloudpickle", "dill", "jsonpickle", "marshal"))
 JSON_MODULES = frozenset(("json", "orjson"))
-# msgspec would turn these into text, from which a datetime comes back without its zone.
-_CBOR_SCALARS = (bytes, bytearray, date, datetime, timedelta, Decimal, UUID)
 _JSON_DECODER = json.JSONDecoder()
 _JSON_ENCODER = json.JSONEncoder(allow_nan=False, ensure_ascii=False, check_circular=False, separators=(",", ":"))
-_COMMON_SCALARS = frozenset((str, int, float, bool, bytes, type(None)))
 
 
 class Codec(Protocol):
@@ -62,14 +53,22 @@ class CborCodec:
                 self.loads(data)
             return data
         if any(map(_needs_type, classes)):
-            raise TypeError("it holds a dataclass, a struct or an enum; pass the type of the values after the name")
-        data = encode_object(tag_tuples(value) if tuple in classes else value, classes <= {dict, list, tuple, set})
-        _require_equal(self.loads(data), value)
+            raise TypeError("it holds a dataclass, struct, model or enum; pass the type of the values after the name")
+        data = _encode_cbor(value, classes)
+        require_equal(self.loads(data), value)
         return data
+
+    def dumps_unchecked(self, value: Any, /) -> bytes:
+        """Encode a value that the caller reads back."""
+        return _encode_cbor(value, _find_classes(value))
 
     def loads(self, data: bytes, /) -> Any:
         """Decode a value."""
         return decode_object(data, CBOR_DEPTH_MAX)
+
+
+def _encode_cbor(value: object, classes: set[type]) -> bytes:
+    return encode_object(tag_tuples(value) if tuple in classes else value, classes <= {dict, list, tuple, set})
 
 
 class JsonCodec:
@@ -77,65 +76,28 @@ class JsonCodec:
 
     def dumps(self, value: Any, /) -> str:
         """Encode a value, and check that it reads back."""
-        text = _json_text(value)
-        _require_equal(_JSON_DECODER.raw_decode(text)[0], value)
+        text = self.dumps_unchecked(value)
+        require_equal(_JSON_DECODER.raw_decode(text)[0], value)
         return text
+
+    def dumps_unchecked(self, value: Any, /) -> str:
+        """Encode a value that the caller reads back."""
+        _find_classes(value)
+        return _JSON_ENCODER.encode(value)
 
     def loads(self, data: bytes, /) -> Any:
         """Decode a value. The interpreter limits the digits of an integer."""
-        return json.loads(shallow_json(data.decode("utf-8")))
-
-
-def _json_text(value: object) -> str:
-    _find_classes(value)
-    return _JSON_ENCODER.encode(value)
-
-
-class TypedCodec:
-    """A codec for one type, which msgspec converts to and from the plain values of another codec."""
-
-    def __init__(self, value_type: Any, codec: Codec) -> None:
-        self._type, self._codec = value_type, codec
-        self._is_cbor = isinstance(codec, CborCodec)
-        self._dumps = _json_text if isinstance(codec, JsonCodec) else codec.dumps  # The type restores any tuples.
-
-    def dumps(self, value: Any, /) -> bytes:
-        """Encode a value, and check that it reads back. That also validates it."""
-        kept = _CBOR_SCALARS if self._is_cbor else ()
-        plain = msgspec.to_builtins(value, builtin_types=kept, str_keys=not self._is_cbor, enc_hook=_to_base_date)
-        data = as_bytes(self._dumps(plain))
-        _require_equal(self.loads(data), value)
-        return data
-
-    def loads(self, data: bytes, /) -> Any:
-        """Decode and validate a value."""
-        return msgspec.convert(self._codec.loads(data), self._type, str_keys=not self._is_cbor, dec_hook=_read_date)
-
-
-def _to_base_date(value: object) -> date:
-    """Convert an instance of a subclass, such as freezegun's, which msgspec does not know."""
-    if not isinstance(value, date):
-        raise TypeError(f"msgspec cannot convert the type {type(value).__name__}")
-    return datetime.combine(value, value.timetz()) if isinstance(value, datetime) else date(*value.timetuple()[:3])
-
-
-def _read_date(kind: type, value: object) -> object:
-    """Read a field whose annotation names such a subclass. msgspec then checks the result against `kind`."""
-    return msgspec.convert(value, datetime if issubclass(kind, datetime) else date) if issubclass(kind, date) else value
+        text = shallow_json(data.decode("utf-8"))
+        if text[:1] == "{" and (found := _JSON_DECODER.raw_decode(text))[1] == len(text):
+            return found[0]  # `json.loads` would also search for spaces at both ends.
+        return json.loads(text)
 
 
 _BUILT_IN: dict[str, Codec] = {"cbor": CborCodec(), "json": JsonCodec()}
 
 
-def choose_codec(choice: CodecChoice, value_type: object) -> tuple[str, Codec]:
-    """Return the name under which a `codec` argument is recorded, and the codec for `value_type`. Raises BadInput."""
-    if isinstance(value_type, str):
-        raise BadType(f"the type of the values must not be a str; name a codec with codec={value_type[:40]!r}")
-    name, codec = _choose_plain_codec(choice)
-    return name, codec if value_type is Any else TypedCodec(value_type, codec)
-
-
-def _choose_plain_codec(choice: CodecChoice) -> tuple[str, Codec]:
+def choose_codec(choice: CodecChoice) -> tuple[str, Codec]:
+    """Return the name under which a `codec` argument is recorded, and the codec. Raises BadInput."""
     expected = 'codec must be "cbor", "json", or an object with dumps and loads'
     if isinstance(choice, str):
         if choice not in _BUILT_IN:
@@ -156,34 +118,29 @@ def _choose_plain_codec(choice: CodecChoice) -> tuple[str, Codec]:
 
 
 def _needs_type(each: type) -> bool:
-    return not issubclass(each, (str, int, float)) and (is_dataclass(each) or issubclass(each, (msgspec.Struct, Enum)))
+    has_fields = is_dataclass(each) or is_model(each) or issubclass(each, (msgspec.Struct, Enum))
+    return has_fields and not issubclass(each, (str, int, float))
 
 
-def _require_equal(read: object, written: object) -> None:
-    if not _is_equal(read, written):
-        raise ValueError(f"it would read back changed, as {reprlib.repr(read)}")
-
-
-def _is_equal(read: Any, written: Any) -> bool:
-    """Compare like `==`, but compare unequal objects by field, and unequal scalars such as NaN by their text."""
-    try:
-        if read == written:
-            return True
-    except ArithmeticError:  # A signalling NaN raises this.
-        pass
-    if isinstance(read, dict) and isinstance(written, Mapping):
-        read, written = list(read.items()), list(written.items())
-    if not isinstance(written, type(read)):
-        return False
-    if isinstance(read, (list, tuple)):
-        return len(read) == len(written) and all(map(_is_equal, read, written))
-    if is_dataclass(read) or hasattr(read, "__attrs_attrs__"):
-        names = [each.name for each in (fields(read) if is_dataclass(read) else read.__attrs_attrs__)]
-    elif isinstance(read, msgspec.Struct):
-        names = list(read.__struct_fields__)
-    else:
-        return str(read) == str(written)
-    return type(read) is type(written) and all(_is_equal(getattr(read, each), getattr(written, each)) for each in names)
+def _find_few_classes(value: object) -> set[type] | None:
+    """Return the result of `_find_classes` for a small value of dicts, lists and scalars, and otherwise None."""
+    classes: set[type] = set()
+    level: list[Any] = [] if type(value) in COMMON_SCALARS else [value]
+    for _ in range(SMALL_DEPTH):
+        below: list[object] = []
+        for each in level:
+            classes.add(kind := type(each))
+            if kind is dict or kind is list:
+                below += each
+                if kind is dict:
+                    below += each.values()
+                if len(below) > SMALL_ELEMENTS:
+                    return None
+            elif isinstance(each, Collection):
+                return None
+        if not (level := [each for each in below if type(each) not in COMMON_SCALARS]):
+            return classes
+    return None
 
 
 def _find_classes(value: object) -> set[type]:
@@ -191,6 +148,8 @@ def _find_classes(value: object) -> set[type]:
 
     Raises ValueError if encoding would overflow the stack, or would visit more elements than a value can hold.
     """
+    if (found := _find_few_classes(value)) is not None:
+        return found
     # Each level has its containers by id, with how often they occur. A shared one is thus visited once per level.
     level: dict[int, tuple[Any, int]] = {id(value): (value, 1)}
     element_count = 0
@@ -208,9 +167,9 @@ def _find_classes(value: object) -> set[type]:
             if element_count > VALUE_BYTES_MAX:
                 raise ValueError(f"value too large (the limit is {VALUE_BYTES_MAX} bytes)")
             for child in [*each, *each.values()] if kind is not list and isinstance(each, (dict, Mapping)) else each:
-                if type(child) not in _COMMON_SCALARS:
+                if type(child) not in COMMON_SCALARS:
                     known = below.get(identity := id(child))
                     below[identity] = (child, times if known is None else times + known[1])
         if not (level := below):
             break
-    return classes - _COMMON_SCALARS
+    return classes - COMMON_SCALARS

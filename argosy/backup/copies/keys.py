@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
@@ -12,14 +12,16 @@ from argosy.backup.merge import Spool
 from argosy.backup.placement import place_copy, rule_like
 from argosy.backup.storage.base import file_errors
 from argosy.node.base.coroutine import Coro
+from argosy.node.base.spans import after_prefix
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.rules import PlacementRule
+from argosy.txn.client.codec_records import CodecRecord, record_of_row
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction, Row
 from argosy.txn.leases.attachments import put_expiring
 from argosy.txn.placement.subjects import prefix_rule
 from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MIN
-from argosy.txn.protocol.errors import BadInput
+from argosy.txn.protocol.errors import BadInput, PermissionDenied
 
 COMMIT_SECONDS_PER_KEY: Final = 0.001  # a generous estimate
 PrefixSpan = tuple[bytes, bytes | None]  # a prefix, and the end of its keys or None
@@ -36,6 +38,7 @@ class KeyCopy:
         self._new = new
         self._restart_ttls = restart_ttls
         self._counts: Counter[int] = Counter()  # the expiring keys of each lease in the source
+        self._records: dict[CodecRecord, CodecRecord] = {}  # the copy of each mapping that has had an item
         self.rows = self.expired = 0
         self.notes: tuple[str, ...] = ()
 
@@ -51,6 +54,7 @@ class KeyCopy:
             expiring = Spool(resources)  # It holds a key's lease in place of a timestamp.
             yield from source.open_leases()
             yield from source.read(*self._old, partial(self._write, transaction, source, expiring))
+            yield from self._describe_mappings(transaction, source)
             yield from source.finish(partial(self._write, transaction, source, expiring))
             yield self._write_expiring(transaction, source, expiring)
             approve()
@@ -76,7 +80,10 @@ class KeyCopy:
         transaction.state.activity.note()
         permanent: dict[bytes, bytes | None] = {}
         for (key, value), lease_id in zip(rows, (yield from source.leases_of(rows)) if rows else (), strict=True):
-            key = self._new[0] + key.removeprefix(self._old[0])
+            old_key, key = key, self._new[0] + key.removeprefix(self._old[0])
+            is_noted = bool(self._records) and old_key.startswith(next(reversed(self._records)).items[1:])
+            if not is_noted and (old := record_of_row(old_key)) and (new := record_of_row(key)):
+                self._records[old] = new
             if lease_id:
                 expiring.add((key, lease_id, value))
                 self._counts[lease_id] += 1
@@ -84,6 +91,27 @@ class KeyCopy:
                 permanent[key] = value
         transaction.write_many(permanent)
         self.rows += len(permanent)
+
+    def _describe_mappings(self, transaction: KvTransaction, source: Source) -> Job[None]:
+        """Give the copy of each mapping the description of its original. Raises BadInput if its own conflicts."""
+        rows: dict[bytes, bytes] = {}
+
+        def keep(page: list[Row]) -> Coro[None]:
+            transaction.state.activity.note()
+            rows.update(page)
+            yield from ()
+
+        for old, new in self._records.items():  # They ascend, as the source requires.
+            with suppress(PermissionDenied):  # A role's prefix may cover the items alone.
+                yield from source.read_coordination(old.keys[0], after_prefix(old.keys[0]), keep)
+                wanted = old.parse(rows)
+                found = yield new.extend(wanted, transaction, transaction.database.begin())
+                if conflict := found.conflict(wanted):
+                    raise BadInput(
+                        f"mapping {new.name!r} {conflict}; restore under another name, or remove its record with "
+                        "db.set_codec"
+                    )
+            rows.clear()
 
     def _write_expiring(self, transaction: KvTransaction, source: Source, expiring: Spool) -> Coro[None]:
         """Write the other keys, with their remaining time. They come last, since a TTL starts at the commit."""

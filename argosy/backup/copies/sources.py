@@ -23,7 +23,7 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, MAX_KEY, MIN_KEY
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.txn.client.keyspace import Keyspace
 from argosy.txn.client.reads.past import Snapshot
-from argosy.txn.client.transaction import Row, ScanPage
+from argosy.txn.client.transaction import KvTransaction, Row, ScanPage
 from argosy.txn.evaluation.export import Version
 from argosy.txn.leases.cleanup import read_leases
 from argosy.txn.leases.client import lease_client
@@ -48,6 +48,10 @@ class Source(Protocol):
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`, in pages. Empty pages show that the source is still working."""
+        ...
+
+    def read_coordination(self, start: bytes, end: bytes, consume: Consumer) -> Job[None]:
+        """Do the same as `read` for a span of the coordination space."""
         ...
 
     def open_leases(self) -> Job[None]:
@@ -86,9 +90,16 @@ class HistorySource:
 
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`."""
+        return self._read(self._transaction, start, end, consume)
+
+    def read_coordination(self, start: bytes, end: bytes, consume: Consumer) -> Job[None]:
+        """Do the same for a span of the coordination space."""
+        return self._read(self._transaction.in_keyspace(COORDINATION_SPACE), start, end, consume)
+
+    def _read(self, view: KvTransaction, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         page = ScanPage([], start)
         while page.resume_key is not None:
-            page = yield self._transaction.scan_page(page.resume_key, end)
+            page = yield view.scan_page(page.resume_key, end)
             yield consume(page.rows)
             self._bytes_read += sum(len(key) + len(value) for key, value in page.rows)
             self._progress(self._bytes_read, 0)
@@ -155,6 +166,10 @@ class BackupSource:
     def read(self, start: bytes, end: bytes | None, consume: Consumer) -> Job[None]:
         """Pass the rows of a span to `consume`."""
         return self._read(self._keyspace.range_bound(start), self._keyspace.range_bound(end), consume)
+
+    def read_coordination(self, start: bytes, end: bytes, consume: Consumer) -> Job[None]:
+        """Do the same for a span of the coordination space."""
+        return self._read(COORDINATION_SPACE + start, COORDINATION_SPACE + end, consume)
 
     def open_leases(self) -> Job[None]:
         """Read the whole chain for its attachment rows, unless it has no leases."""

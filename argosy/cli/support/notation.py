@@ -52,17 +52,18 @@ def parse(argument: str, name: str, as_text: bool | None) -> bytes:
 def format_key(key: bytes) -> str:
     """Format a key so that it can be copied into a command.
 
-    Hexadecimal is also used for a key that is empty, looks like an option, or has an invisible space at either end.
+    Hexadecimal is also used for a key that is empty, looks like an option or an item, or has a space at either end.
     """
     text = format_value(key)
-    return text if text and text == text.strip() and not text.startswith("-") else _hex(key)
+    is_plain = text and text == text.strip() and not text.startswith("-") and not is_like_item(key)
+    return text if is_plain else _hex(key)
 
 
 def format_named_key(key: bytes) -> str:
     """Format a key for reading. That of a mapping has its name, and a plain key never looks like that."""
     if key.startswith(MARKER):
         return KeyNotation().format(USER_SPACE + key)
-    return _hex(key) if is_like_item(key) else format_key(key)
+    return format_key(key)
 
 
 def is_like_item(key: bytes) -> bool:
@@ -79,6 +80,8 @@ def format_value(value: bytes) -> str:
 def format_json(**fields: bytes | str | float | None) -> str:
     """Format a JSON object on one line. Unprintable characters appear only as JSON escapes."""
     plain = {name: _text_or_hex(each) if isinstance(each, bytes) else each for name, each in fields.items()}
+    if isinstance(key := fields.get("key"), bytes) and is_like_item(key):
+        plain["key"] = _hex(key)
     line = json.dumps(plain, ensure_ascii=False)
     return line if line.isprintable() else json.dumps(plain)
 

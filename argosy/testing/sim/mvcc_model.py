@@ -20,6 +20,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, cast
 
+from argosy.node.base.codec import decode_object
 from argosy.node.protocol.messages import Done
 from argosy.node.protocol.state_machine import Request
 from argosy.node.raftstore.proxy import ProxyRequest
@@ -74,6 +75,11 @@ from argosy.txn.requests.write import OnePhaseCommit, Prewrite
 
 RequestResponse = tuple[Any, Any]  # a request and its response
 Versions = dict[bytes, dict[int, bytes]]  # key -> timestamp -> row
+
+
+def _counter(value: bytes | None, add: Add) -> int:
+    """Return the number in a counter, without the parser that the ranges use."""
+    return int(decode_object(value, 1) if value and add.is_cbor else value or 0)
 
 
 class MvccModel:
@@ -473,7 +479,7 @@ class _VersionHistory:
         if is_conditional and self.version_before(key, commit_ts) != message.version:
             raise Violation(f"a put of {key!r} at {commit_ts} did not replace the expected version {message.version}")
         if isinstance(message, Add):
-            before, after = (int(self._value_before(key, ts) or 0) for ts in (commit_ts, commit_ts + 1))
+            before, after = (_counter(self._value_before(key, ts), message) for ts in (commit_ts, commit_ts + 1))
             minimum, maximum = message.bounds or (after, after)
             if not minimum <= before + message.amount == after == response.total <= maximum:
                 raise Violation(

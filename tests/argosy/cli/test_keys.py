@@ -202,10 +202,15 @@ def test_scan_names_the_keys_of_mappings_on_a_terminal_and_keeps_them_exact_in_a
     with argosy.open(tmp_path) as db:
         db.mapping("users")[7] = 1
         db.put("mapping:users[8]", "plain")
-    scan, exact = ("scan", "--keys-only", "--data", str(tmp_path)), "mapping:users[8]\n0xfe20757365727300310107\n"
+    plain = f"0x{b'mapping:users[8]'.hex()}"  # As text, it would name an item.
+    scan, exact = ("scan", "--keys-only", "--data", str(tmp_path)), f"{plain}\n0xfe20757365727300310107\n"
     piped = run(*scan)
     assert (piped.stdout, piped.stderr) == (exact, "")
-    assert "scan --hex" in run("get", "mapping:users[7]", "--data", str(tmp_path), status=1).stderr
+    assert plain in run(*scan, "--json").stdout
+    assert run("get", "mapping:users[7]", "--data", str(tmp_path)).stdout == "1"
+    assert "not found: mapping:users[8]" in run("get", "mapping:users[8]", "--data", str(tmp_path), status=1).stderr
+    for mistake in ("put", "mapping:users[7]", "word"), ("put", "mapping:users[]", "1"), ("delete", "mapping:users[x]"):
+        run(*mistake, "--data", str(tmp_path), status=2)
     monkeypatch.setattr("click.testing._NamedTextIOWrapper.isatty", lambda _: True)
     assert run(*scan).stdout == f"0x{b'mapping:users[8]'.hex()}\nmapping:users[7]\n"
     assert "`argosy mappings`" in run(*scan).stderr

@@ -20,4 +20,11 @@ def test_items_are_shown_and_requeued(tmp_path, monkeypatch):
         run(*move, "--limit", "1", status=2)
         assert run(*move, "--id", ids[0], "--id", "other", status=1).stdout == "moved 1 item\n"
         assert run(*move).stdout == "moved 69 items\n"
-        assert json.loads(run("queues", "--json").stdout) == {"queue": "jobs", "items": 70}
+        listed = json.loads(run("queues", "--json").stdout)
+        assert listed.pop("oldest_age") >= 0 and listed == {"queue": "jobs", "items": 70}
+        for mistake in ["--delete"], ["--purge", "--id", ids[0]], ["--purge", "--requeue-to", "failed"]:
+            run("queues", "jobs", *mistake, status=2)
+        assert run("queues", "jobs", "--delete", "--id", ids[0]).stdout == "deleted 1 item\n"
+        assert run("queues", "jobs", "--purge").stdout == "deleted 69 items\n"
+        db.queue("typed", dict[str, int]).put({"n": -22})
+        assert "{'n': -22}" in run("queues", "typed").stdout

@@ -94,9 +94,12 @@ def test_no_codec_is_guessed_and_no_stored_code_runs(sql, db, tmp_path):
     assert sql("SELECT value FROM argosy_mapping('old', 'json')") == [("5",)]
     db.put(b"\xfe\x20old\x00\x20k\x00", stored := pickle.dumps(Attack()))
     db.set_codec("old", type("Codec", (), {"dumps": staticmethod(repr), "loads": staticmethod(repr)}))
-    for arguments in ("'old'", "'old', 'cbor'", "'old', 'json'"):
-        assert sql(f"SELECT value, value_bytes FROM argosy_mapping({arguments})") == [(None, stored)]
+    assert sql("SELECT value, value_bytes FROM argosy_mapping('old')") == [(None, stored)]
+    with pytest.raises(SqlError, match=r"22023.*'custom', not 'cbor'"):
+        sql("SELECT value FROM argosy_mapping('old', 'cbor')")
     db.set_codec("old", None)
+    for codec in "cbor", "json":
+        assert sql(f"SELECT value, value_bytes FROM argosy_mapping('old', '{codec}')") == [(None, stored)]
     assert not (tmp_path / "ran").exists()
 
 

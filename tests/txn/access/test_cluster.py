@@ -197,11 +197,11 @@ def test_a_prefix_covers_the_recorded_codecs_of_its_names(cluster, app):
     app.mapping("app/stock", codec="json")["a"] = 5
     app.queue("app/jobs", codec="json").put(5)
     for reader in database_of(cluster, "app_reader"), database_of(cluster, "reader"):
-        assert reader.mapping("app/stock", codec="json")["a"] == 5
+        assert reader.mapping("app/stock")["a"] == 5
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-            reader.mapping("app/stock")["a"]
+            reader.mapping("app/stock", codec="cbor")["a"]
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-            reader.queue("app/jobs", int).peek()
+            reader.queue("app/jobs", int, codec="cbor").peek()
         with pytest.raises(PermissionDenied):
             reader.set_codec("app/stock", "cbor")
     with pytest.raises(PermissionDenied):

@@ -156,7 +156,7 @@ async def test_item_moves_to_the_dead_letter_queue_after_its_last_delivery(clust
     with pytest.raises(TimeoutError):
         await queue.take(timeout=3)
     assert await queue.count() == 0
-    assert await db.run(dead.pop) == argosy.QueueItem(item_id, b"poison", 1)
+    assert await db.run(dead.pop) == argosy.QueueItem(item_id, b"poison", 3, earlier_deliveries=2)
 
     await queue.put("poison")
     await queue.put("good")

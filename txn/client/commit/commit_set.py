@@ -9,7 +9,7 @@ from argosy.txn.client.attempt.reads import ReadSet
 from argosy.txn.client.spill.spans import Span, coalesce_spans
 from argosy.txn.client.spill.writes import SpilledWrites
 from argosy.txn.protocol.commit_request import CHUNK_BYTES_MAX, CommitRequest, CopyingCommitRequest, ExactCommitRequest
-from argosy.txn.protocol.counters import KeyAdds
+from argosy.txn.protocol.counters import KeyAdds, cbor_positions
 from argosy.txn.requests.check import CheckKeys
 from argosy.txn.requests.locked_commit import LockedCommit, LockedCommitRequest
 from argosy.txn.requests.write import ExactCommit, OnePhaseCommit
@@ -86,7 +86,15 @@ class CommitSet:
         if terms is None:
             kind = ExactCommit if self.is_exact else OnePhaseCommit
             header = txn_id, self.start_ts, self.priority, min_commit_ts
-            return kind(*header, self.reads, self.spans, self.writes, adds=self.adds, keeps_leases=bool(self.adds))
+            return kind(
+                *header,
+                self.reads,
+                self.spans,
+                self.writes,
+                adds=self.adds,
+                keeps_leases=bool(self.adds),
+                cbor_adds=cbor_positions(self.adds),
+            )
         commit = OnePhaseCommit(txn_id, self.start_ts, self.priority, min_commit_ts, (), (), self.writes)
         return LockedCommit(commit, terms.dependencies, terms.owner_id, terms.max_commit_ts)
 
@@ -95,7 +103,16 @@ class CommitSet:
         reads, spans, writes = chunks[-1]
         kind = ExactCommitRequest if self.is_exact else CommitRequest
         header = txn_id, self.start_ts, self.priority, timeout, len(chunks) - 1
-        request = kind(*header, reads, spans, writes, self.min_commit_ts, adds=self.adds, keeps_leases=bool(self.adds))
+        request = kind(
+            *header,
+            reads,
+            spans,
+            writes,
+            self.min_commit_ts,
+            adds=self.adds,
+            keeps_leases=bool(self.adds),
+            cbor_adds=cbor_positions(self.adds),
+        )
         if (terms := self.lock_terms) is not None:
             return LockedCommitRequest(
                 **request.as_dict(),

@@ -1,6 +1,8 @@
 """Work queues, and the items that consumers have taken from them."""
 
+import logging
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Any, Self
@@ -11,17 +13,19 @@ from argosy.api.blocking import blocking, finish
 from argosy.api.coordination.recipes.calls import Pending, run_or_undo
 from argosy.api.joining import AnyTransaction, calls_in, transaction_of
 from argosy.api.mapping.formats import ValueFormat
+from argosy.api.mapping.typed import Upgrade
 from argosy.api.mapping.values import CodecChoice
 from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
+from argosy.txn.client.codec_records import RAW_CODEC
 from argosy.txn.client.context import CommitGuard
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
-from argosy.txn.protocol.errors import DecodeError
+from argosy.txn.protocol.errors import BadType, DecodeError
 from argosy.txn.recipes.names import check_timeout
 from argosy.txn.recipes.queue import Claim, KvQueue, QueueItem, codec_record
-from argosy.txn.recipes.queue_inspection import QueueEntry, peek, requeue
+from argosy.txn.recipes.queue_inspection import QueueEntry, oldest_age, peek, remove, requeue
 lazy from argosy.api.asynchronous import AsyncTransaction
 
 VISIBILITY_SECONDS = 30.0
@@ -29,19 +33,19 @@ PEEK_ITEMS = 100
 
 
 class QueueFormat(ValueFormat):
-    """The format of the values of one queue. Without a codec and a type they are bytes, which need no check."""
+    """The format of the values of one queue. Without a codec and a type they are bytes."""
 
-    def __init__(self, name: str, codec: CodecChoice | None, value_type: object = Any) -> None:
-        super().__init__(codec_record(name), "cbor" if codec is None else codec, value_type)
+    def __init__(
+        self, name: str, codec: CodecChoice | None, value_type: object = Any, upgrade: Upgrade | None = None
+    ) -> None:
+        super().__init__(codec_record(name), codec, value_type, upgrade)
         self._is_raw = codec is None and value_type is Any
+        if self._is_raw:
+            self._expect(RAW_CODEC)
 
     def describe(self, key: object) -> str:
         """Name an item for an error message."""
         return f"{'a new item' if key is None else f'item {key}'} of queue {self.name!r}"
-
-    def is_checked(self, database: KvDatabase, writing: bool = False) -> bool:
-        """Return whether `check` is needless."""
-        return self._is_raw or super().is_checked(database, writing)
 
     async def check_with(self, runner: AsyncRunner, reader: KvDatabase, writing: bool = False) -> None:
         """Run `check`, unless that is needless."""
@@ -50,16 +54,30 @@ class QueueFormat(ValueFormat):
 
     async def encode(self, runner: AsyncRunner, database: KvDatabase, value: Any) -> bytes:
         """Return the stored form of a new item's value. Raises BadInput."""
-        data = as_bytes(value) if self._is_raw else self.encode_value(None, value)
-        await self.check_with(runner, database, writing=True)
-        return data
+        encode = as_bytes if self._is_raw else partial(self.encode_value, None)
+        if not self.is_checked(database, writing=True):
+            encode(value)  # A value that is refused must not record a codec.
+            await runner.run(self.check(database, writing=True))
+        return encode(value)
 
-    async def decode[I: (QueueItem[Any], QueueEntry[Any])](
-        self, runner: AsyncRunner, database: KvDatabase, item: I
-    ) -> I:
-        """Return an item with its value decoded. Raises DecodeError."""
-        await self.check_with(runner, database)
+    def decode[I: (QueueItem[Any], QueueEntry[Any])](self, item: I) -> I:
+        """Return an item with its value decoded, after the check. Raises DecodeError."""
         return item if self._is_raw else replace(item, value=self.decode_value(item.id, item.value))
+
+    def decode_entry(self, entry: QueueEntry[Any]) -> QueueEntry[Any]:
+        """Do the same as `decode`, but return an entry that has the error instead of raising it."""
+        try:
+            return self.decode(entry)
+        except DecodeError as error:
+            return replace(entry, error=_error_text(DecodeError, error), is_decoded=False)
+
+    def decode_or_explain(self, item: QueueItem[Any]) -> QueueItem[Any] | str:
+        """Do the same as `decode`, but log an error and return its text."""
+        try:
+            return self.decode(item)
+        except DecodeError as error:
+            logging.getLogger("argosy").warning("setting an item aside: %s", error)
+            return _error_text(DecodeError, error)
 
 
 class _Undecoded(CommitGuard):
@@ -75,6 +93,7 @@ class _Undecoded(CommitGuard):
 class _ClaimedBase[V]:
     def __init__(self, claim: Claim, item: QueueItem[V]) -> None:
         self.id, self.value, self.deliveries = item.id, item.value, item.deliveries
+        self.earlier_deliveries, self.error = item.earlier_deliveries, item.error
         self._claim, self._item = claim, item
 
     def _guard(self, transaction: KvTransaction) -> Coro[None]:
@@ -121,13 +140,22 @@ class AsyncClaimedItem[V = Any](_ClaimedBase[V]):
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    async def __aexit__(self, kind: type[BaseException] | None, *details: object) -> None:
         if kind is not None:
             if issubclass(kind, Exception):  # A cancellation or Ctrl-C is no failure of the job.
-                self._claim.delay_release()
+                self._claim.delay_release(error=_error_text(kind, *details[:1]))
             self._runner.spawn(self._claim.abandon())
         elif not self._handled:
             await self._ack(None)
+        elif self._claim.keeps_alive:  # The transaction that acknowledged it may have been rolled back.
+            self._runner.spawn(self._claim.end_renewals())
+
+
+def _error_text(kind: type[BaseException], error: object = None) -> str:
+    with suppress(Exception):  # The item must be released even if `str` fails.
+        if error is not None and str(error):
+            return f"{kind.__name__}: {error}"
+    return kind.__name__
 
 
 class ClaimedItem[V = Any](_ClaimedBase[V]):
@@ -170,12 +198,16 @@ class AsyncTransactionQueue[V = Any]:
     @checked_at_commit(calls_of_reader)
     async def pop(self) -> QueueItem[V] | None:
         """Return an item that is deleted when the transaction commits, or None if there is none. This does not wait."""
-        item: QueueItem[Any] | None = await self._runner.run(self._queue.pop(self._reader))
-        try:
-            return None if item is None else await self._format.decode(self._runner, self._reader.database, item)
-        except BaseException:
-            self._reader.add_guard(_Undecoded())
-            raise
+        while (item := await self._runner.run(self._queue.pop(self._reader))) is not None:
+            try:
+                await self._format.check_with(self._runner, self._reader.database)
+                if not isinstance(result := self._format.decode_or_explain(item), str):
+                    return result
+                await self._runner.run(self._queue.set_aside(self._reader, item, result))
+            except BaseException:
+                self._reader.add_guard(_Undecoded())
+                raise
+        return None
 
 
 class TransactionQueue[V = Any]:
@@ -209,17 +241,27 @@ class AsyncQueue[V = Any]:
         return await self._runner.run(self._queue.put(data, delay=delay))
 
     def take(
-        self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None
+        self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None, keep_alive: bool = False
     ) -> Pending[AsyncClaimedItem[V]]:
         """Wait for an item, as `Queue.take` does, with `await` or `async with`."""
-        return Pending(self._take(Claim(self._queue, visibility), check_timeout(timeout)))
+        new_claim = partial(Claim, self._queue, visibility, keep_alive)
+        return Pending(self._take(new_claim(), new_claim, check_timeout(timeout)))
 
-    async def _take(self, claim: Claim, seconds: float | None) -> AsyncClaimedItem[V]:
+    async def _take(self, claim: Claim, new_claim: Callable[[], Claim], seconds: float | None) -> AsyncClaimedItem[V]:
         await self._format.check_with(self._runner, claim.database)  # A wrong codec then costs no item a delivery.
-        item: QueueItem[Any] = await run_or_undo(self._runner, claim.take(seconds), claim.abandon)
-        if not self._format.is_checked(claim.database):  # The queue was new.
-            await run_or_undo(self._runner, self._format.check(claim.database), claim.abandon)
-        return AsyncClaimedItem(self._runner, claim, await self._format.decode(self._runner, claim.database, item))
+        clock = claim.database.context.clock
+        end = None if seconds is None else clock() + seconds
+        while True:
+            try:
+                item = await self._runner.run(claim.take(seconds))
+                await self._format.check_with(self._runner, claim.database)  # The queue may have been new.
+                if not isinstance(result := self._format.decode_or_explain(item), str):
+                    return AsyncClaimedItem(self._runner, claim, result)
+                await self._runner.run(claim.set_aside(item, result))
+            except BaseException:
+                self._runner.spawn(claim.abandon())
+                raise
+            claim, seconds = new_claim(), None if end is None else max(0.0, end - clock())
 
     @checked_at_commit(lambda _, tx: calls_in(tx))
     async def pop(self, tx: AnyTransaction) -> QueueItem[V] | None:
@@ -229,7 +271,8 @@ class AsyncQueue[V = Any]:
     async def peek(self, limit: int = PEEK_ITEMS) -> list[QueueEntry[V]]:
         """Return the first `limit` items, including hidden ones, without changing them."""
         entries: list[QueueEntry[Any]] = await self._runner.run(peek(self._queue, limit))
-        return [await self._format.decode(self._runner, self._queue.database, each) for each in entries]
+        await self._format.check_with(self._runner, self._queue.database)
+        return list(map(self._format.decode_entry, entries))
 
     async def count(self) -> int:
         """Return the number of items, including delayed ones and those that are taken and not yet acknowledged."""
@@ -245,6 +288,20 @@ class AsyncQueue[V = Any]:
         """
         return await self._runner.run(requeue(self._queue, to, ids, progress))
 
+    async def delete(self, ids: Iterable[str]) -> int:
+        """Delete the items with these `ids`, unless they are taken. Returns their number."""
+        if ids is None:
+            raise BadType("delete needs the ids of the items; to delete all of them, call purge")
+        return await self._runner.run(remove(self._queue, ids, None))
+
+    async def purge(self, *, progress: Callable[[int], None] | None = None) -> int:
+        """Delete all items that are not taken, and return their number. It works in steps, like `requeue`."""
+        return await self._runner.run(remove(self._queue, None, progress))
+
+    async def oldest_age(self) -> float | None:
+        """Return the seconds since the oldest item was put, or None if the queue is empty or that is not known."""
+        return await self._runner.run(oldest_age(self._queue))
+
 
 class Queue[V = Any]:
     """A durable work queue. It need not be created first, and threads may share it."""
@@ -252,15 +309,22 @@ class Queue[V = Any]:
     def __init__(self, twin: AsyncQueue[V]) -> None:
         self._twin, self.name = twin, twin.name
 
-    def take(self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None) -> ClaimedItem[V]:
+    def take(
+        self, *, visibility: Duration = VISIBILITY_SECONDS, timeout: Duration | None = None, keep_alive: bool = False
+    ) -> ClaimedItem[V]:
         """Wait for an item, and hide it from other consumers for `visibility` seconds. Raises `TimeoutError`.
 
-        The item is delivered again unless it is acknowledged in that time. So is one that raises `DecodeError`.
+        The item is delivered again unless it is acknowledged in that time. With `keep_alive`, the time starts
+        again in the background until the item is acknowledged or released, or its block ends. An item that cannot be
+        decoded is passed over: it becomes a dead letter, or is delayed if there is no `dead_letter`.
         """
-        return ClaimedItem(finish(self._twin.take(visibility=visibility, timeout=timeout)))
+        return ClaimedItem(finish(self._twin.take(visibility=visibility, timeout=timeout, keep_alive=keep_alive)))
 
     put = blocking(AsyncQueue[V].put)
     pop = blocking(AsyncQueue[V].pop)
     peek = blocking(AsyncQueue[V].peek)
     count = blocking(AsyncQueue[V].count)
     requeue = blocking(AsyncQueue[V].requeue)
+    delete = blocking(AsyncQueue[V].delete)
+    purge = blocking(AsyncQueue[V].purge)
+    oldest_age = blocking(AsyncQueue[V].oldest_age)

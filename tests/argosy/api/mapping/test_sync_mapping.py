@@ -205,7 +205,7 @@ def test_other_codecs(db, users, choice, stored):
     assert mapping["a"] == {"é": 1} and db[users.prefix + argosy.pack("a")] == stored
 
 
-@pytest.mark.parametrize("choice", [pickle, marshal, "pickle", None, SimpleNamespace(dumps=repr, loads=pickle.loads)])
+@pytest.mark.parametrize("choice", [pickle, marshal, "pickle", 0, SimpleNamespace(dumps=repr, loads=pickle.loads)])
 def test_unsafe_and_invalid_codecs_are_refused(db, choice):
     with pytest.raises(argosy.BadInput, match='"cbor"'):
         db.mapping("users", codec=choice)

@@ -2,12 +2,14 @@
 
 import json
 from collections import OrderedDict, deque, namedtuple
+from contextlib import suppress
 from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from enum import Enum, StrEnum
 from math import nan
 from typing import Any
+from unittest import mock
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -20,9 +22,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import argosy
+from argosy.api.mapping import values
 from argosy.api.mapping.rows import RowFormat
+from argosy.api.mapping.shapes import has_unknown
+from argosy.api.mapping.typed import schema_of
 from argosy.node.base.coroutine import Sleep
-from argosy.txn.client.codec_records import CodecRecord
+from argosy.txn.client.codec_records import CodecRecord, Description
 
 MEETING = datetime(2027, 10, 31, 2, 30, fold=1, tzinfo=ZoneInfo("Europe/Berlin"))
 State, Size = StrEnum("State", "OPEN CLOSED"), Enum("Size", "SMALL LARGE")
@@ -119,6 +124,24 @@ def test_generated_objects_read_back_equal(ticket, codec):
     assert read == ticket and type(read.state) is State
 
 
+@given(VALUES)
+def test_the_fast_search_for_classes_finds_the_same(value):
+    with mock.patch.object(values, "SMALL_DEPTH", 0):
+        expected = values._find_classes(value)
+    assert values._find_classes(value) == expected
+
+
+FIELDS = st.sampled_from(["title", "notes", "text", "data", "other"])
+
+
+@given(st.recursive(st.none() | FIELDS, lambda inner: st.lists(inner) | st.dictionaries(FIELDS, inner), max_leaves=5))
+def test_the_fast_test_for_unknown_fields_misses_none(plain):
+    for kind in Ticket, list[Note], dict[str, Ticket | None], namedtuple("Pair", "a b"):
+        schema = schema_of(kind)
+        with suppress(TypeError, AttributeError):
+            assert not (schema.is_known(plain) and has_unknown(schema.shapes, plain))
+
+
 def test_new_tags_are_pinned_and_other_values_keep_their_bytes():
     encode = RowFormat("m", "cbor").encode_value
     assert encode(0, (1,)) == b"\xd8\x1b\x82\x65tuple\x01"
@@ -192,8 +215,22 @@ READS = (
 WRITES = (lambda m: m.put("b", 1), lambda m: m.add("a"), lambda m: m.update(b=1), lambda m: m.setdefault("b", 1))
 
 
+def test_every_call_without_a_codec_uses_the_recorded_one(db):
+    for number, call in enumerate((*READS, *WRITES)):
+        results = []
+        for name, codec in (f"named{number}", "json"), (f"recorded{number}", None):
+            items = db.mapping(name, codec=codec)
+            assert items.get("a") is None
+            db.mapping(name, codec="json")["a"] = 5
+            result = call(items)
+            results.append(
+                (result[0] if call is READS[2] else call in READS and result, db.mapping(name, codec=json).copy())
+            )
+        assert results[0] == results[1]
+
+
 def test_every_call_refuses_another_codec(db):
-    stock = db.mapping("stock")
+    stock = db.mapping("stock", codec="cbor")
     assert stock.get("a") is None and list(stock.scan()) == []  # These must not count as checks.
     with stock.watch() as watch:
         db.mapping("stock", codec="json")["a"] = 5
@@ -203,7 +240,7 @@ def test_every_call_refuses_another_codec(db):
         with pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
             call(stock)
         with db.transaction() as tx, pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
-            call(tx.mapping("stock"))
+            call(tx.mapping("stock", codec="cbor"))
     with pytest.raises(argosy.BadInput, match="'json', not 'cbor'"):
         stock.batch({"b": 1})
     assert list(db.scan()) == [(stock.prefix + argosy.pack("a"), b"5")]
@@ -213,14 +250,15 @@ def test_every_call_refuses_another_codec(db):
 async def test_async_iteration_refuses_another_codec():
     async with argosy.open(":memory:") as db:
         await db.mapping("stock", codec="json").put("a", 5)
-        for items in db.mapping("stock").items(), db.mapping("stock").values():
+        stock = db.mapping("stock", codec="cbor")
+        for items in stock.items(), stock.values():
             with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
                 await anext(items)
             assert await anext(items, None) is None
 
 
 def test_the_codec_of_existing_items_is_never_guessed_but_can_be_set(db):
-    stock, as_json = db.mapping("stock"), db.mapping("stock", codec="json")
+    stock, as_json = db.mapping("stock", codec="cbor"), db.mapping("stock", codec="json")
     db[stock.prefix + argosy.pack("a")] = "5"
     stock["b"] = None
     forget_checks(db)
@@ -259,13 +297,14 @@ def test_a_transaction_sees_a_record_that_is_newer_than_its_snapshot(db):
         tx.get("fixes the snapshot")
         tx.mapping("m", codec="json")[1] = 5
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-            tx.mapping("m")[1]
+            tx.mapping("m", codec="cbor")[1]
 
 
 def test_only_one_of_two_first_writers_records_its_codec(db):
     record, run = RowFormat("m", "cbor").record, db.runner.run
     first, second = db._core.begin(), db._core.begin()
-    assert (run(record.create(b"cbor", first)), run(record.create(b"json", second))) == (b"cbor", b"json")
+    for codec, transaction in ("cbor", first), ("json", second):
+        assert run(record.extend(Description(codec), transaction)).codec == codec
     run(first.commit())
     with pytest.raises(argosy.Aborted):
         run(second.commit())
@@ -277,7 +316,7 @@ def test_a_backup_keeps_the_record(db, tmp_path):
     with argosy.open(":memory:") as copy:
         copy.restore(tmp_path / "backup")
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-            copy.mapping("stock")["a"]
+            copy.mapping("stock", codec="cbor")["a"]
 
 
 def test_a_restore_drops_the_records_of_cleared_mappings(db, tmp_path):
@@ -291,7 +330,7 @@ def test_a_restore_drops_the_records_of_cleared_mappings(db, tmp_path):
         copy.restore(tmp_path / "backup")
         assert copy.mapping("stock", codec="json")["a"] == copy.mapping("unrecorded", codec="json")["a"] == 5
         with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-            copy.mapping("stock")["a"]
+            copy.mapping("stock", codec="cbor")["a"]
 
 
 def test_a_queue_takes_types_and_joins_a_transaction(db):
@@ -317,7 +356,8 @@ def test_a_consumer_of_an_empty_queue_checks_the_codec_that_is_recorded_later(db
         db.queue("jobs", int).take(timeout=0)
     db.queue("jobs", codec="json").put(5)
     with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-        db.queue("jobs", int).take()
+        db.queue("jobs", int, codec="cbor").take()
+    assert db.queue("jobs", int).take(timeout=5).value == 5
 
 
 def test_items_move_only_to_a_queue_of_their_codec(db):
@@ -326,11 +366,11 @@ def test_items_move_only_to_a_queue_of_their_codec(db):
     db.queue("cbor", codec="cbor").put(1)
     jobs.take().release()
     for call in lambda: jobs.requeue("cbor"), jobs.take:
-        with pytest.raises(argosy.BadInput, match="another codec"):
+        with pytest.raises(argosy.BadInput, match="'cbor', not 'json'"):
             call()
     assert jobs.requeue("new") == 1
     with pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-        db.queue("new", int).peek()
+        db.queue("new", int, codec="cbor").peek()
 
 
 def test_a_read_of_the_past_checks_the_present_record(db):
@@ -338,20 +378,24 @@ def test_a_read_of_the_past_checks_the_present_record(db):
     db.next_id()
     db.set_codec("stock", "json")
     with db.snapshot(at=version) as past, pytest.raises(argosy.DecodeError, match="'json', not 'cbor'"):
-        past.mapping("stock")["a"]
+        past.mapping("stock", codec="cbor")["a"]
 
 
 def test_an_undecodable_queue_item_is_kept_and_lets_the_next_one_pass(db):
     jobs = db.queue("jobs", int)
-    db.queue("jobs").put("text")
+    db.queue("jobs", str).put("text")
     jobs.put(2)
+    assert db.run(jobs.pop).value == 2 and db.run(jobs.pop) is None
+    assert [each.value for each in db.queue("jobs", str).peek()] == ["text"]
+
+
+def test_a_transaction_cannot_commit_a_pop_that_has_failed(db):
+    db.queue("jobs", str).put("text")
     with pytest.raises(argosy.DecodeError, match="not committed"), db.transaction() as tx:
-        with pytest.raises(argosy.DecodeError, match="of queue 'jobs'"):
-            jobs.pop(tx)
+        with pytest.raises(argosy.DecodeError, match="queue 'jobs'"):
+            tx.queue("jobs", codec="json").pop()
         tx.put("done", "")
-    with pytest.raises(argosy.DecodeError):
-        jobs.take()
-    assert jobs.take().value == 2 and jobs.count() == 2 and "done" not in db
+    assert db.queues() == {"jobs": 1} and "done" not in db
 
 
 async def test_a_take_that_is_cancelled_during_the_check_returns_its_item(monkeypatch):
@@ -364,7 +408,7 @@ async def test_a_take_that_is_cancelled_during_the_check_returns_its_item(monkey
             yield Sleep(60.0)
 
     async with argosy.open(":memory:") as db:
-        await db.queue("jobs").put(b"\x05")
+        await db.queue("jobs", int, codec="cbor").put(5)
         monkeypatch.setattr(CodecRecord, "read", read)
         with trio.CancelScope() as scope:
             await db.queue("jobs", int).take()

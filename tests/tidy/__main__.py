@@ -11,6 +11,7 @@ CHECKS = (
     imports.foreign_imports,
     imports.core_imports,
     imports.root_name_imports,
+    imports.lazy_names_in_dataclasses,
     imports.imports_between_tests,
     handlers.waits_in_handlers,
     handlers.errors_caught_without_undo,

@@ -1,6 +1,7 @@
 """Checks which modules import which libraries, and that the project imports itself through `argosy`."""
 
 import ast
+import re
 import sys
 from collections.abc import Iterator
 from fnmatch import fnmatchcase
@@ -58,6 +59,22 @@ def root_name_imports(root: Path) -> list[str]:
         for line, module in imported(parse(path))
         if module.split(".")[0] in LINKED_FOLDERS
     ]
+
+
+def lazy_names_in_dataclasses(root: Path) -> list[str]:
+    """Find the lazy imports that `dataclass` resolves. In a cycle of imports, that fails on Python 3.15.0."""
+    findings = []
+    for name, path in modules(root, *PACKAGES):
+        tree = parse(path)
+        imports = [node for node in tree.body if getattr(node, "is_lazy", False)]
+        lazy = {each.asname or each.name.partition(".")[0] for node in imports for each in node.names}
+        for node in ast.walk(tree) if lazy else ():
+            if isinstance(node, ast.ClassDef) and any("dataclass" in ast.unparse(each) for each in node.decorator_list):
+                for field in node.body:
+                    text = getattr(getattr(field, "annotation", None), "value", None)
+                    if isinstance(text, str) and (first := re.match(r"\s*(\w*)", text)[1]) in lazy:
+                        findings.append(f"{name}:{field.lineno}: dataclass resolves {first}: import it for types only")
+    return findings
 
 
 def imports_between_tests(root: Path) -> list[str]:

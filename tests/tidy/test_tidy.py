@@ -53,6 +53,12 @@ CASES = [
     (imports.foreign_imports, "txn/new.py", "import numpy\n", "numpy has no owner"),
     (imports.foreign_imports, "txn/near.py", "from . import new\n", "relative import"),
     (imports.core_imports, "node/raft/core.py", "from argosy.node.base import codec\n", "core imports argosy.node"),
+    (
+        imports.lazy_names_in_dataclasses,
+        "txn/a.py",
+        "lazy from b import B\n@dataclass(slots=True)\nclass A:\n    b: 'B | None'\n",
+        "dataclass resolves B",
+    ),
     (imports.core_imports, "node/raft/log.py", "import sortedcontainers\n", "core imports sortedcontainers"),
     (prose.broken_references, "README.md", "see node/absent.py\n", "node/absent.py does not exist"),
     (prose.broken_references, "docs/internals/a.md", "see node/absent.py\n", "node/absent.py does not exist"),

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from heapq import heappush
 from random import Random
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from argosy.node.base.codec import decode
 from argosy.node.base.config import LARGE_MESSAGE_BYTES, MESSAGE_BYTES_MAX
@@ -44,7 +44,9 @@ from argosy.ranges.base.locality import NO_LOCALITY, Locality
 from argosy.testing.sim.hardware import Hardware
 from argosy.testing.sim.zones import ZoneLayout
 from argosy.txn.protocol.replies import Committed, PrewriteResponse, RolledBack, TxnRecordResponse
-lazy from argosy.testing.sim.world import ProcessStepper, SimProcess, SimWorld
+
+if TYPE_CHECKING:
+    from argosy.testing.sim.world import ProcessStepper, SimProcess, SimWorld
 
 ROW_OVERHEAD_BYTES = 40  # approximate size of a frame's row, apart from its byte strings
 RETRANSMISSION_SECONDS = 0.2  # the least timeout of Linux

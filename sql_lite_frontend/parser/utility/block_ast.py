@@ -6,10 +6,13 @@ because earlier steps can create them.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from argosy.node.base.records import Record
 from argosy.sql.base.session_use import SessionUse
-lazy from argosy.sql.parser.statement import Statement
+
+if TYPE_CHECKING:
+    from argosy.sql.parser.statement import Statement
 
 Body = tuple["Step", ...]
 Names = Mapping[tuple[str, str], int]  # the slots of the variables in scope, by label and name; the label may be empty

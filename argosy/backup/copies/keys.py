@@ -1,9 +1,10 @@
 """The restore of a key prefix: one transaction, which spills to a file if it is large (rule RC1)."""
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack, suppress
 from functools import partial
+from itertools import batched
 from typing import Final
 
 from argosy.backup.copies.sources import BackupSource, Source
@@ -24,6 +25,7 @@ from argosy.txn.protocol.config import TRANSACTION_KEYS_MAX, TTL_SECONDS_MIN
 from argosy.txn.protocol.errors import BadInput, PermissionDenied
 
 COMMIT_SECONDS_PER_KEY: Final = 0.001  # a generous estimate
+SHORTENED_KEYS_MAX: Final = 200  # So few keys commit well within the shortest TTL.
 PrefixSpan = tuple[bytes, bytes | None]  # a prefix, and the end of its keys or None
 
 
@@ -39,6 +41,7 @@ class KeyCopy:
         self._restart_ttls = restart_ttls
         self._counts: Counter[int] = Counter()  # the expiring keys of each lease in the source
         self._records: dict[CodecRecord, CodecRecord] = {}  # the copy of each mapping that has had an item
+        self._lengthened: list[tuple[bytes, float]] = []  # the keys whose TTL outlasts the commit, with their deadlines
         self.rows = self.expired = 0
         self.notes: tuple[str, ...] = ()
 
@@ -59,6 +62,8 @@ class KeyCopy:
             yield self._write_expiring(transaction, source, expiring)
             approve()
             yield core.commit_resolving(transaction)
+        for keys in batched(self._lengthened, SHORTENED_KEYS_MAX, strict=False):
+            yield core.run(partial(_shorten, keys, transaction.timestamp))
 
     def has_data(self, source: BackupSource) -> Job[bool]:
         """Return whether the backup has a key with the old prefix."""
@@ -125,8 +130,19 @@ class KeyCopy:
             )
         self.rows += count
         self.expired = self._counts.total() - count
-        # A lease that ended during the commit would abort it.
-        ttl_min = TTL_SECONDS_MIN + self.rows * COMMIT_SECONDS_PER_KEY
+        # A lease that ended during the commit would abort it, so a short TTL gets its own length only afterwards.
+        commit_seconds, now = self.rows * COMMIT_SECONDS_PER_KEY, transaction.database.context.clock()
         for key, lease_id, value in expiring.read():
             if ttl := ttls[lease_id]:
-                put_expiring(transaction, key, value or b"", ttl=max(ttl, ttl_min))
+                put_expiring(transaction, key, value or b"", ttl=max(ttl, TTL_SECONDS_MIN + commit_seconds))
+                if ttl < commit_seconds:
+                    self._lengthened.append((key, now + ttl))
+
+
+def _shorten(keys: Iterable[tuple[bytes, float]], version: int, transaction: KvTransaction) -> Coro[None]:
+    """Give keys their deadlines, unless they have changed since the copy wrote them at `version`."""
+    now = transaction.database.context.clock()
+    for key, deadline in keys:
+        value, found = yield from transaction.get_versioned(key)
+        if value is not None and found == version:
+            put_expiring(transaction, key, value, ttl=max(deadline - now, TTL_SECONDS_MIN))

@@ -170,3 +170,13 @@ def test_a_copy_from_the_history_keeps_deadlines():
         assert db.restore_copy(prefix="s/", to="b/", at=version, restart_ttls=True).expired == 0
         assert ttls_in_hours(db) == {b"a/live": 2, b"b/live": 2, b"b/leased": 1}
         assert db.count(prefix="a/") == 2
+
+
+def test_a_large_copy_does_not_lengthen_ttls(monkeypatch):
+    monkeypatch.setattr("argosy.backup.copies.keys.COMMIT_SECONDS_PER_KEY", 3_600)
+    with argosy.open(":memory:") as db:
+        db.put("s/live", "1", ttl=3_600)
+        db.put("s/long", "2", ttl=36_000)
+        db.restore_copy(prefix="s/", to="a/", at=db.put("s/permanent", "3"))
+        assert ttls_in_hours(db) == {b"s/live": 1, b"a/live": 1, b"s/long": 10, b"a/long": 10}
+        assert db["a/live"] == b"1"

@@ -283,7 +283,7 @@ def test_add_of_another_task_while_the_commit_reads_the_sums_is_committed():
 
 
 @pytest.mark.parametrize("kind", ["add", "put", "run"])
-def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(kind):
+def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(calm_network, kind):
     async def main(cluster):
         db = cluster.database
         await cluster.split("n")

@@ -17,6 +17,8 @@ from argosy.node.protocol.tags import Tag
 FIRST_VERSION: Final = 1
 SAFE_DEFAULTS_VERSION: Final = 18  # the cluster version that stores the retention period, and whose adds keep a TTL
 OBJECTS_VERSION: Final = 19  # the one whose ranges add to CBOR, with fuller descriptions of mappings and queues
+IDENTIFY_OBJECT_VERSION: Final = 19  # the one whose definitions may call `pg_identify_object`
+CLIENT_RETENTION_VERSION: Final = 19  # the one in which a client may store the retention period
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 

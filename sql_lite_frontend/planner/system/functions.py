@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from functools import partial
 
+from argosy.node.protocol.versions import IDENTIFY_OBJECT_VERSION
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.datatypes.builtin.records import RECORD
 from argosy.sql.base.datatypes.builtin.text import BYTE, NAME
@@ -23,7 +24,6 @@ from argosy.sql.planner.pg_rules.casts import TEXT, coerce
 from argosy.sql.planner.plan import SetCall
 from argosy.sql.planner.sets.functions import convert_to_signature, define_set, result_field, set_function
 
-IDENTIFY_OBJECT_VERSION = 19  # the cluster version whose definitions may call `pg_identify_object`
 REGCLASS = named_type("regclass").info
 _ACL_COLUMNS = dict(grantor="oid", grantee="oid", privilege_type="text", is_grantable="bool")
 _SEQUENCE_COLUMNS = dict(last_value="int8", is_called="bool")

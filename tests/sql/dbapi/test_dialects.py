@@ -181,7 +181,7 @@ COMMIT;
 """
     assert sql(script, "-d", "shop", "--dialect", "postgres") == "NOTICE: hello\n{8}\tshop\nt\n"
     assert sql("SELECT typeof(n) FROM t", "-d", "shop") == "integer\n"
-    assert sql("\\l") == sql("\\l", "-d", "shop") == f"{address_of(db)}\t\nshop\tt\n"
+    assert sql("\\l") == sql("\\l", "-d", "shop") == f"{address_of(db)}\t\npostgres\t\nshop\tt\n"
     assert 'database "mistyped" does not exist' in sql("", "-d", "mistyped")
 
 

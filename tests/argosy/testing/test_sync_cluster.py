@@ -10,6 +10,7 @@ import argosy.testing
 from argosy.node.base.coroutine import Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, ListRanges
+from argosy.testing.sim.network import JITTERY, LAN, WAN, LinkModel
 
 
 @pytest.fixture
@@ -275,6 +276,13 @@ def test_cluster_cannot_be_used_after_its_block(name):
 def test_cluster_function_is_not_shadowed_by_a_module():
     importlib.import_module("argosy.testing.sim.cluster")
     assert callable(argosy.testing.cluster)
+
+
+@pytest.mark.parametrize("link", [WAN, JITTERY, LinkModel("even", (0.001, 0.001), 0.0, 0.0, 0.0, 1.0)])
+def test_calm_network_replaces_only_the_slow_links(link, monkeypatch):
+    monkeypatch.setattr("argosy.testing.runner.simulation.random_link_model", lambda _: link)
+    with argosy.testing.cluster(nodes=1) as c:
+        assert c._ready_cluster.world.network.link_model is (link if link.name == "even" else LAN)
 
 
 def test_cluster_can_be_entered_only_once():

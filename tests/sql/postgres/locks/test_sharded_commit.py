@@ -8,7 +8,7 @@ from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.sql_layout import CATALOG_END
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import COUNTERS_PREFIX, prefix_end
-from argosy.txn.coordinator.ending import TxnEnder
+from argosy.txn.coordinator.ending import HOLD_SECONDS, TxnEnder
 from argosy.txn.sequences.model import Position
 from tests.sql.support.interleavings import lock_table, run_script, traced
 
@@ -22,6 +22,7 @@ def both(connect, cluster):
     for key, _ in cluster.run(cluster.core.with_keyspace(SQL_SPACE).scan(CATALOG_END)):
         while cluster.run(cluster.core.router.call_pd(AdminSplit(SQL_SPACE + key), 10.0)) != Done():
             cluster.advance(0.2)
+    cluster.advance(2 * HOLD_SECONDS)  # The catalog version gets no pin while it has the setup's intent (rule R5).
     for text in 2 * ("UPDATE t SET v = v", ADD_CHILD, "DELETE FROM child"):
         connections.send("a", text, 10.0)
     return connections

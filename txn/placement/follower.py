@@ -12,7 +12,7 @@ from argosy.node.base.coroutine import Coro, Sleep, Spawn
 from argosy.node.base.errors import ArgosyError, Malformed
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.base.sql_layout import CatalogPart, catalog_key, database_prefix, id_end
+from argosy.ranges.base.sql_layout import POSTGRES_DATABASE_ID, CatalogPart, catalog_key, database_prefix, id_end
 from argosy.ranges.placement.controller.leader_context import LeaderContext
 from argosy.ranges.placement.controller.new_storage import Execute, place_new_storage
 from argosy.ranges.placement.protocol.config import OPERATOR_BUDGET, RULE_SPANS_MAX
@@ -187,7 +187,8 @@ class RuleFollower:
         inputs = (rules, versions, leases, names)
         if inputs == self._inputs and self._router.now() < self._updated_at + MARKER_SECONDS:
             return True
-        names = names or (yield from database_names(snapshot))
+        # `postgres` exists before its name is stored.
+        names = {POSTGRES_DATABASE_ID: "postgres", **(names or (yield from database_names(snapshot)))}
         unlisted = _Unlisted(leases)
         yield from visit_rows(unlisted.add_marker, snapshot, DROP_MARKER_PREFIX)
         readable = set()

@@ -66,6 +66,7 @@ def change_databases(
 
 def alter_database(statement: AlterDatabase, backend: Backend, state: TransactionState) -> Coro[None]:
     """Store a setting for the later logins to a database, or its size limit. Raises SqlError."""
+    yield from state.current_schema()  # as in `change_databases`
     name, setting, value = statement.name, statement.setting, statement.value
     ids = {backend.database: backend.database_id} | dict.fromkeys(DEFAULT_NAMES, DEFAULT_DATABASE_ID)
     ids |= yield from created_databases(state.transaction)

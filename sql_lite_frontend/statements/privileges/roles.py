@@ -46,7 +46,9 @@ def change_roles(context: SchemaContext, statement: privileges.RoleChange) -> Co
     match statement:
         case privileges.CreateRole():
             _create(context, statement)
-            yield from manage(RecordStore(context.transaction, DEFAULT_DATABASE_ID))  # Every role can connect to it.
+            created = yield from created_databases(context.transaction)
+            for each in DEFAULT_NAMES:  # Every role can connect to these.
+                yield from manage(RecordStore(context.transaction, created.get(each, DEFAULT_DATABASE_ID)))
         case privileges.AlterRole():
             _alter(state, statement)
         case privileges.SetRoleDefault():

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 import argosy
+import argosy.testing
 from argosy import dbapi
 from argosy.sql.storage import databases
 
@@ -52,12 +53,47 @@ def test_a_template_takes_no_writes_but_serves_to_create_databases_and_users(db,
     assert run(db, name, "DROP DATABASE shop", "SELECT count(*) FROM pg_database WHERE datname = 'shop'") == [(0,)]
 
 
+@pytest.mark.parametrize("name", ["argosy", "postgres", "template1"])
+def test_a_new_role_can_connect_to_postgres_as_createdb_does(db, name):
+    run(db, name, "CREATE USER ann CREATEDB", "SELECT 1")
+    rights = (
+        "SELECT has_database_privilege('ann', 'postgres', 'CONNECT'), has_schema_privilege('ann', 'public', 'CREATE')"
+    )
+    assert run(db, "postgres", rights) == [(True, False)]
+
+
 def test_an_older_catalog_keeps_all_its_names(db, monkeypatch):
     as_in_an_older_release(monkeypatch)
     run(db, "postgres", "CREATE TABLE orders (id int)", "SELECT 1")
     monkeypatch.undo()
     run(db, "argosy", "CREATE DATABASE shop", "DROP DATABASE shop", "INSERT INTO orders VALUES (1)", "SELECT 1")
     assert [tables(db, each) for each in databases.RESERVED_NAMES] == [["orders"]] * 4
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+@pytest.mark.parametrize(
+    "first",
+    [
+        "CREATE DATABASE shop",
+        "ALTER DATABASE postgres SET TimeZone = 'Asia/Tokyo'",
+        "ALTER DATABASE postgres SET argosy.size_limit = '1GB'",
+    ],
+)
+def test_a_first_write_that_is_not_a_table_decides_too(db, monkeypatch, first, is_old):
+    if is_old:
+        as_in_an_older_release(monkeypatch)
+    run(db, "postgres", first, "SELECT 1")
+    monkeypatch.undo()
+    assert run(db, "postgres", "SELECT count(*) FROM pg_database WHERE datname = current_database()") == [(1,)]
+    zone = run(db, "postgres", "CREATE TABLE orders (id int)", "SHOW TimeZone")
+    assert (zone, tables(db, "argosy")) == ([("Asia/Tokyo" if "Tokyo" in first else "UTC",)], ["orders"] * is_old)
+
+
+def test_postgres_keeps_a_placement_rule_from_before_its_first_table():
+    with argosy.testing.cluster(nodes=1, seed=1) as cluster:
+        cluster.database.set_placement(database="postgres", replicas=1)
+        cluster.run_for(30)
+        assert len(cluster.database.placement_rules()) == 1
 
 
 def test_a_session_from_before_the_upgrade_finds_its_first_table_again(db, monkeypatch):

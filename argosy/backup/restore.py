@@ -41,6 +41,7 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.placement.protocol.access import AccessRules, GetAccessRules, SetAccessRules
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.ranges.placement.protocol.backup import RESTORE_FLOOR_MAX, SetRestoreMarker
+from argosy.ranges.placement.protocol.messages import SetRetention
 from argosy.ranges.placement.protocol.rules import PlacementRule
 from argosy.sql.storage.databases import POSTGRES_MARK
 from argosy.sql.storage.key_notation import format_with_ids
@@ -213,8 +214,10 @@ class Restore:
         # The users come first, so the rows are always as protected as they were.
         if rules.users or rules.revoked_keys or rules.max_age:
             yield call_pd(database, SetAccessRules(rules))
+        has_retention = (yield call_pd(database, GetClusterStatus())).stored_retention is not None
         for command in () if self._options.keep_settings else target.chain[-1].setting_commands():
-            yield call_pd(database, command)
+            if not (has_retention and isinstance(command, SetRetention)):  # The user has chosen one for this cluster.
+                yield call_pd(database, command)
         yield from install_rules(database, self._placement_rules(), self._options.progress)
         yield _forget_codecs(database)
         yield database.with_keyspace(SQL_SPACE).delete(POSTGRES_MARK)

@@ -98,6 +98,14 @@ def test_a_restore_brings_back_the_stored_period(tmp_path, seconds):
     assert argosy.compact(tmp_path / "new").retention_seconds == seconds
 
 
+def test_a_restore_keeps_the_period_that_its_target_was_given(tmp_path):
+    with argosy.open(tmp_path / "old", retention_seconds=2 * HOUR) as db:
+        db.backup(tmp_path / "backups")
+    with argosy.open(tmp_path / "new", retention_seconds=7 * DAY) as db:
+        db.restore(tmp_path / "backups")
+    assert argosy.compact(tmp_path / "new").retention_seconds == 7 * DAY
+
+
 def test_compact_applies_a_period_that_was_stored_just_before_a_crash(tmp_path):
     argosy.open(tmp_path, retention_seconds=HOUR).close()
     program = f"import argosy, os\nwith argosy.open({str(tmp_path)!r}, retention_seconds={DAY}): os._exit(0)"

@@ -4,7 +4,7 @@ The shell is imported late, because it needs the optional `sql` dependencies.
 """
 
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from io import TextIOWrapper
@@ -170,7 +170,7 @@ def _make_shell(database: Database, target: "SqlTarget", mode: str | None) -> "S
         sys.stdout.reconfigure(encoding="utf-8", errors="strict")
     open_database = partial(_open_database, database, target.dialect)
     try:
-        engine, postgres = database.runner.run(open_database(target.database))
+        engine, postgres = open_database(target.database, database.runner.run)
     except SqlError as error:
         raise click.ClickException(escape_control_chars(f"{error.message}; \\l lists the databases")) from error
     shell = Shell(engine, database.runner, Screen(), mode or "", postgres)
@@ -179,10 +179,10 @@ def _make_shell(database: Database, target: "SqlTarget", mode: str | None) -> "S
 
 
 def _open_database(
-    database: Database, dialect: "DialectName", name: str
-) -> Coro[tuple["SqlEngine", "DirectSession | None"]]:
+    database: Database, dialect: "DialectName", name: str, run: Callable[[Coro[Any]], Any]
+) -> tuple["SqlEngine", "DirectSession | None"]:
     target = _sql_target(name, dialect)
     if target.needs_lookup:
-        target = yield from target.resolve(database._core)
+        target = run(target.resolve(database._core))
     engine = target.new_engine(database._core, nearest=False, now=Clock().now)
     return engine, target.postgres_session(engine, for_display=True)

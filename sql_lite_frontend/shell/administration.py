@@ -1,7 +1,8 @@
 """The statements on databases, owners and privileges, which only PostgreSQL's dialect has.
 
 The shell runs them in that dialect even if it has Argosy's, because the rest of a script depends on them. A dump names
-the roles of another server, so it may go on after a failure that gives no role more rights.
+the roles of another server, so it may go on after a failure that gives no role more rights. It may also go on
+without a domain, until it uses that.
 """
 
 import re
@@ -15,6 +16,7 @@ lazy from argosy.sql.postgres.direct import DirectSession
 lazy from argosy.sql.postgres.engine import PostgresEngine
 
 SKIPPED_NOTICE = "Owners and privileges that cannot be applied here, such as those of unknown roles, are skipped."
+DOMAIN_NOTICE = "The domain in line {} is skipped, so nothing can use it: {}"
 _NAME = r'(?:"(?:[^"]|"")+"|[\w$]+)'
 _OWNED = r"TABLE(?:\s+ONLY)?|VIEW|SEQUENCE|SCHEMA|DATABASE|TYPE|DOMAIN|FUNCTION|AGGREGATE|(?:PROCEDURAL\s+)?LANGUAGE"
 _REVOKE = r"(?:ALTER\s+DEFAULT\s+PRIVILEGES\b.*\s)?REVOKE\b"
@@ -25,22 +27,26 @@ _KINDS = {
     "grant": r"(?:GRANT|ALTER\s+DEFAULT\s+PRIVILEGES|(?:RE)?SET\s+SESSION\s+AUTHORIZATION)\b",
     "owner": rf"ALTER\s+(?:{_OWNED})\s+(?:{_NAME}\.)?{_NAME}(?:\(.*\))?\s+OWNER\s+TO\s+{_NAME}\s*\Z",
     "database": r"(?:CREATE|ALTER|DROP)\s+DATABASE\b",
+    "domain": r"CREATE\s+DOMAIN\b",  # only in a dump
 }
 _STATEMENT = re.compile("|".join(f"(?P<{kind}>{each})" for kind, each in _KINDS.items()), re.IGNORECASE | re.DOTALL)
-_NO_SUCH_ROLE, _NOT_SUPPORTED, _NOT_PERMITTED = "42704", "0A000", "42501"
+_NO_SUCH_OBJECT, _NOT_SUPPORTED, _NOT_PERMITTED = "42704", "0A000", "42501"
+_NO_SUCH_FUNCTION, _INVALID_DEFINITION = "42883", "42P17"
 
 
-def administration_kind(text: str) -> str:
+def administration_kind(text: str, in_pg_dump: bool) -> str:
     """Return the kind of a statement on databases, owners or privileges, and an empty string for any other."""
     match = _STATEMENT.match(text, content_start(text))
-    return str(match.lastgroup) if match else ""
+    return str(match.lastgroup) if match and (in_pg_dump or match.lastgroup != "domain") else ""
 
 
 def is_harmless_failure(kind: str, error: SqlError) -> bool:
     """Return whether a dump can do without a statement of this kind that has failed."""
     if kind == "revoke":
-        return error.state == _NO_SUCH_ROLE
-    return kind != "database" and error.state in (_NO_SUCH_ROLE, _NOT_SUPPORTED, _NOT_PERMITTED)
+        return error.state == _NO_SUCH_OBJECT
+    if kind == "domain":  # A statement that uses it fails in turn.
+        return error.state in (_NO_SUCH_OBJECT, _NOT_SUPPORTED, _INVALID_DEFINITION, _NO_SUCH_FUNCTION)
+    return kind != "database" and error.state in (_NO_SUCH_OBJECT, _NOT_SUPPORTED, _NOT_PERMITTED)
 
 
 def open_postgres_session(engine: SqlEngine, name: str, subject: str = "this statement") -> "DirectSession":

@@ -23,6 +23,8 @@ _CONDITIONS = frozenset((
     "=", "==", "!=", "<>", "<", "<=", ">", ">=", "AND", "OR", "NOT", "IS", "IN", "BETWEEN", "LIKE", "GLOB", "EXISTS",
     "ISNULL", "NOTNULL",
 ))  # fmt: skip
+_DATE_CALLS = frozenset(("DATE", "DATETIME"))
+_CHOICES = frozenset(("COALESCE", "IFNULL", "NULLIF", "MAX", "MIN"))  # They have the type of their first argument.
 _LIST_STARTS = frozenset(("SELECT", "DISTINCT", "ALL"))
 _CLAUSES = frozenset((
     "(", ")", "CASE", "WHEN", "THEN", "ELSE", "FROM", "JOIN", "ON", "WHERE", "HAVING", "LIMIT", "UNION", "EXCEPT",
@@ -33,10 +35,10 @@ _OPERAND_ENDS = _SEPARATORS | _ARITHMETIC | {"||"}
 
 
 class SqliteDefinitions:
-    """The definitions of one dump. The names of its boolean and date columns are kept for those that follow."""
+    """The definitions of one dump. The boolean and date columns of each are kept for those that name it."""
 
     def __init__(self) -> None:
-        self._types: dict[str, str] = {}
+        self._types: dict[str, dict[str, str]] = {}
 
     def rewrite(self, text: str) -> str:
         """Return a CREATE statement with SQLite's meaning. Raises 0A000 if Argosy's dialect cannot express that."""
@@ -46,12 +48,15 @@ class SqliteDefinitions:
 class _Definition:
     """One statement. Positions are those of tokens, and `_partners` pairs the brackets, including CASE and END."""
 
-    def __init__(self, text: str, types: dict[str, str]) -> None:
+    def __init__(self, text: str, types: dict[str, dict[str, str]]) -> None:
         self._reader = reader = token_reader(text)
         self._words = [*map(reader.peek, range(len(reader.tokens))), ")"]
         self._texts = [text[each.start : each.end + 1] for each in reader.tokens]
         self._names = [each.text.lower() * (each.token_type.name != "STRING") for each in reader.tokens]
-        self._types = types
+        self._name = next(at for at in range(len(self._texts)) if self._words[at + 1] in ("(", "AS", "ON", ")"))
+        sources = () if self._words[1] == "TABLE" else dict.fromkeys(self._names)
+        self._types = {column: kind for each in sources for column, kind in types.get(each, {}).items()}
+        types[reader.tokens[self._name].text.lower()] = self._types
         self._enclosures: list[tuple[int, int, str, str]] = []
         self._partners: dict[int, int] = {}
         opened: list[int] = []
@@ -61,7 +66,13 @@ class _Definition:
             elif opened and (self._words[opened[-1]], word) in (("(", ")"), ("CASE", "END")):
                 self._partners |= {at: opened[-1], opened.pop(): at}
             elif word in ("BOOL", "BOOLEAN", "DATE", "DATETIME", "TIMESTAMP") and self._words[at - 2] in ("(", ","):
-                types[self._names[at - 1]] = word[:4]
+                self._types[self._names[at - 1]] = word[:4]
+            elif word in ("CHAR", "CHARACTER", "NCHAR") and self._words[at + 1] == "(" and self._is_column_type(at):
+                self._texts[at] = "VARCHAR"  # SQLite does not pad.
+
+    def _is_column_type(self, at: int) -> bool:
+        is_name = self._words[at - 1] not in _OPERAND_ENDS
+        return self._words[1] == "TABLE" and is_name and self._words[at - 2] in ("(", ",")
 
     def rewritten(self) -> str:
         """Return the statement's new text."""
@@ -108,9 +119,21 @@ class _Definition:
         return list(range(at + 1, self._reader.index))
 
     def _type_of(self, positions: list[int]) -> str:
-        """Return BOOL, DATE or TIME if the tokens are a column with such a type."""
-        is_column = len(positions) == 1 or (len(positions) == 3 and self._words[positions[1]] == ".")
-        return self._types.get(self._names[max(positions)], "") if is_column else ""
+        """Return BOOL, DATE or TIME if an expression is known to have such a type."""
+        positions = sorted(positions)
+        match [self._words[each] for each in positions]:
+            case ["SELECT", *_]:
+                return self._type_of(self._walk(positions[0], 1, frozenset(("FROM", "AS", ")"))))
+            case ["(", ")"]:
+                return self._type_of(self._walk(positions[0], 1, frozenset(")")))
+            case [name, "(", ")"] if name in _CHOICES:
+                return self._type_of(self._walk(positions[1], 1, frozenset(",)")))
+            case [name, "(", ")"] if name in _DATE_CALLS:
+                return "DATE"
+            case [_] | [_, ".", _]:
+                return self._types.get(self._names[positions[-1]], "")
+            case words:
+                return "" if _CONDITIONS.isdisjoint(words) else "BOOL"
 
     def _check_operands(self, at: int) -> None:
         """Refuse an operator that SQLite groups differently, or whose operand is a number or text there."""
@@ -121,7 +144,9 @@ class _Definition:
                 raise self._refusal(at, "computes with the year of a date", "use julianday() or strftime()")
         elif "BOOL" in types:
             raise self._refusal(at, "joins a boolean as 0 or 1", "cast it to INTEGER")
-        elif any(self._words[each] in _ARITHMETIC for each in self._walk(at, -1) + self._walk(at, 1)):
+        elif any(
+            self._words[n] in _ARITHMETIC and not self._is_sign(n) for n in self._walk(at, -1) + self._walk(at, 1)
+        ):
             raise self._refusal(at, "evaluates || before arithmetic", "add parentheses")
 
     def _like(self, at: int) -> None:
@@ -169,15 +194,12 @@ class _Definition:
             raise self._refusal(value[-1], f"reads a cast to {written} as one to a number", "remove the cast")
         for each in target:
             self._texts[each] = kind * (each == target[0])
-        while self._words[value[0]] == "(" and len(value) == 2:
-            value = self._walk(value[0], 1, frozenset(")"))
-        if self._type_of(value) == "BOOL" or any(self._words[each] in _CONDITIONS for each in value):
+        if self._type_of(value) == "BOOL":
             if kind != "INTEGER":
                 self._enclose(value, "CAST(", " AS INTEGER)")
         elif kind == "INTEGER":
             self._enclose(value, "trunc(CAST(", " AS NUMERIC))")
 
     def _refusal(self, at: int, difference: str, remedy: str) -> SqlError:
-        name = next(each for each in range(len(self._texts)) if self._words[each + 1] in ("(", "AS", "ON", ")"))
-        message = f"{self._texts[name]} would change its meaning, because SQLite {difference}"
+        message = f"{self._texts[self._name]} would change its meaning, because SQLite {difference}"
         return SqlError("0A000", message, self._reader.tokens[at].start, f"{remedy} in the dump")

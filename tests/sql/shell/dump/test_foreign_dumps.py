@@ -174,6 +174,16 @@ def test_pg_dump_of_data_loads_while_foreign_keys_are_off(shell):
     assert load(shell, setup + PG_DUMP.replace(MEANINGFUL, "INSERT INTO public.c VALUES (1);\n")) == (True, "")
 
 
+@pytest.mark.parametrize("definition", ["date CHECK (VALUE <= CURRENT_DATE)", "money", "public.citext"])
+@pytest.mark.parametrize("start", ["", "BEGIN;\n"])
+def test_pg_dump_needs_only_the_domains_that_it_uses(shell, definition, start):
+    script = f"CREATE DOMAIN public.past AS {definition};\nALTER DOMAIN public.past OWNER TO ann;\n"
+    script += "CREATE TABLE public.t (n int);\nCREATE TABLE public.u (d public.past);\n"
+    succeeded, printed = load(shell, start + PG_DUMP.replace(MEANINGFUL, script))
+    assert not succeeded and printed.count("ERROR") == 1 and "is skipped, so nothing can use it" in printed
+    assert 'type "past" does not exist' in printed
+
+
 def test_pg_dump_names_the_missing_extra(shell, monkeypatch):
     monkeypatch.setattr("argosy.sql.shell.administration.find_spec", lambda _: None)
     succeeded, printed = load(shell, PG_DUMP, keep_going=True)
@@ -195,6 +205,7 @@ SQLITE_OUTPUTS = [
     "CAST(r AS BIGINT) AS a, CAST(b AS INT) AS b, CAST((r > 2) AS TEXT) AS c, CAST(strftime('%Y', d) AS INTEGER) AS d",
     "CAST(s AS VARCHAR(2)) AS a, CAST(i / 4.0 AS DECIMAL(5, 1)) AS b, CAST(CAST(r AS INT) AS REAL) AS c",
     "round(i) / 2 AS a, round(r / 3, 1) AS b, 10 / i AS c, r % 2 AS d, 1 + 3 * -r % (i + 0.5) AS e, i / 2 / i AS f",
+    "CAST((SELECT r FROM t WHERE k = 2) AS INTEGER) AS a, CAST(coalesce(b, 0) AS INTEGER) AS b, s || -i AS c",
     "typeof(random()) AS a, round(i + 10, -1) AS c, (SELECT count(*) FROM t WHERE s LIKE 'SM%') AS b",
 ]
 
@@ -213,7 +224,34 @@ def test_definitions_of_sqlite_keep_their_meaning(shell):
             assert shell.rows(query) == source.execute(query).fetchall(), outputs
 
 
-@pytest.mark.parametrize("output", ["CAST(s AS DATE)", "d + 1", "s || t.b", "2 * i || 1", "s LIKE 'a' ESCAPE 'X'"])
+def test_columns_of_sqlite_keep_their_values_and_their_own_types(shell):
+    script = "CREATE TABLE u (d INT, b CHAR(3), n DECIMAL(5, 2)); INSERT INTO u VALUES (1, 'x', 0.1 + 0.2);"
+    with closing(sqlite3.connect(":memory:")) as source:
+        source.executescript(f"{SQLITE_TABLE} {script} CREATE VIEW v AS SELECT d + 1, b || 'y' AS c, b, n FROM u")
+        assert load(shell, sqlite_dump(source)) == (True, "")
+    assert shell.rows("SELECT * FROM v") == [(2, "xy", "x", Decimal("0.30"))]
+
+
+@pytest.mark.parametrize(("kind", "value"), [("INTEGER", "1.7"), ("DECIMAL(9, 2)", "-19.999"), ("BIGINT", "1.0e-05")])
+def test_number_of_sqlite_that_its_column_would_round_is_named(shell, kind, value):
+    script = f"""CREATE TABLE "a b" (s TEXT, g INT AS (1), r REAL, c {kind});
+INSERT INTO "a b" VALUES(replace(replace('1.5,''(\\r\\n','\\r',char(13)),'\\n',char(10)),0.5,{value});"""
+    succeeded, printed = load(shell, f"PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n{script}\nCOMMIT;\n")
+    assert not succeeded and f"a b.c would round the value {value}" in printed
+
+
+CHANGED_OUTPUTS = [
+    "CAST(s AS DATE)",
+    "d + 1",
+    "max(d) - min(d)",
+    "date(s) + 1",
+    "s || t.b",
+    "s || (i > 0)",
+    "2 * i || 1",
+]
+
+
+@pytest.mark.parametrize("output", [*CHANGED_OUTPUTS, "s LIKE 'a' ESCAPE 'X'"])
 def test_definition_of_sqlite_that_would_change_is_named(shell, output):
     with closing(sqlite3.connect(":memory:")) as source:
         source.executescript(f"{SQLITE_TABLE} CREATE VIEW odd AS SELECT {output} FROM t")

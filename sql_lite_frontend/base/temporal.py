@@ -95,7 +95,7 @@ def find_zone(name: str) -> tzinfo:
     for spelling in (name, name.title()):
         try:
             return load_zone(spelling)
-        except KeyError, ValueError, OSError:
+        except KeyError, ValueError, OSError, ImportError:
             pass
     hint = "use a name such as 'Europe/Paris'; on a system without time zone data, run pip install tzdata"
     raise SqlError("22023", f"unknown time zone {name[:40]!r}", hint=hint)

@@ -4,14 +4,20 @@ A process reads each file once. An update of the host therefore cannot separate 
 computes from the version that it has compared with the record of an index.
 """
 
+import re
 import struct
 import zoneinfo
+from contextlib import suppress
 from functools import cache
 from importlib import resources
 from io import BytesIO
 from pathlib import Path
 
 _HEADER = struct.Struct(">4xB15x6L")  # RFC 8536, section 3.1
+# `zoneinfo` would import a package for each folder of a name, which no thread may do under a driver's lock.
+_NAME = re.compile(r"[\w+-]+(?:/[\w+-]+)*", re.ASCII)
+with suppress(ImportError):
+    resources.files("tzdata")  # The first call imports too.
 
 
 @cache
@@ -25,8 +31,9 @@ def zone_file(name: str) -> bytes:
 
 @cache
 def load_zone(name: str) -> zoneinfo.ZoneInfo:
-    """Return a zone. Raises KeyError, ValueError or OSError for an unknown name."""
-    zoneinfo.ZoneInfo(name)  # This refuses the paths of other files.
+    """Return a zone. Raises KeyError, ValueError or OSError for an unknown name, or ImportError without `tzdata`."""
+    if not _NAME.fullmatch(name):  # It could be the path of another file.
+        raise KeyError(name)
     return zoneinfo.ZoneInfo.from_file(BytesIO(zone_file(name)), name)
 
 

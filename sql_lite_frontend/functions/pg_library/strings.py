@@ -1,5 +1,6 @@
 """PostgreSQL's functions of text and bytea."""
 
+import encodings.cp1252  # noqa: F401  Its first use would import it under the driver's lock.
 import hashlib
 import re
 from collections.abc import Callable, Iterator

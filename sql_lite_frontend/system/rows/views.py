@@ -2,12 +2,13 @@
 
 from collections.abc import Iterable, Iterator
 from datetime import UTC
-lazy from zoneinfo import ZoneInfo, available_timezones
+lazy from zoneinfo import available_timezones
 
 from argosy.node.base.dates import datetime, hide_date_classes
 from argosy.sql.base.arrays import Array
 from argosy.sql.base.interval import Interval
 from argosy.sql.base.system.named_oid import named_oid
+from argosy.sql.base.zone_files import load_zone
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.system.builtins import DEFAULT_TABLESPACE_OID, UTF8
 from argosy.sql.system.context import SystemContext
@@ -140,7 +141,7 @@ def _cursors(context: SystemContext) -> Iterable[Row]:
 def _time_zones(context: SystemContext) -> Iterator[Row]:
     now = datetime.fromtimestamp(context.now(), UTC)
     for name in sorted(available_timezones()):
-        local = now.astimezone(ZoneInfo(name))
+        local = now.astimezone(load_zone(name))
         offset = (local.replace(tzinfo=UTC) - now).total_seconds()
         yield dict(
             name=name, abbrev=local.tzname(), utc_offset=Interval(0, 0, int(offset * 1e6)), is_dst=bool(local.dst())

@@ -41,6 +41,11 @@ FIRST_USES = {
     "table-watch": "db.watch_table('notes').close()",
     "sql": SQL + "sql('CREATE TABLE t (a INT PRIMARY KEY, b TEXT)'); sql('CREATE INDEX i ON t (b)'); sql('ANALYZE'); "
     "sql('SELECT version(), count(*), rank() OVER () FROM t JOIN t u USING (b)')",
+    "zones-and-encodings": "import zoneinfo; zoneinfo.reset_tzpath([]); from argosy import dbapi\n"
+    "sql = dbapi.connect(db, dialect='postgres').execute; sql(\"SET TimeZone = 'america/new_york'\")\n"
+    "sql(\"SELECT convert_to('a', 'WIN1252'), count(*) FROM pg_timezone_names\").fetchall()",
+    "shell": "from argosy.cli import main; db.close()\n"
+    "main(['sql', path, '--dialect', 'postgres', '-c', '\\\\c postgres', '-c', 'SELECT 1'], standalone_mode=False)",
     "stored-postgres": SQL + "sql(\"INSERT INTO notes VALUES (1, 'Running')\"); sql('SELECT * FROM found').fetchall()",
 }
 POSTGRES_SCHEMA = (

@@ -197,7 +197,7 @@ def _create_table_as(context: SchemaContext, parsed: CachedStatement, params: tu
     query, _ = yield from bind_query(context, statement.query, param_types, parsed.param_spec.positions)
     columns = tuple(
         ast.ColumnDef(each.name, each.type, False, None, declared=each.declared)
-        for each in result_columns(context, query, statement.columns, statement.table.location)
+        for each in result_columns(context, query, statement.query, statement.columns, statement.table.location)
     )
     for each in columns:  # The whole row of a table can become a column.
         if composite := composite_of(each):

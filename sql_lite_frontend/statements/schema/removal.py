@@ -15,6 +15,7 @@ from argosy.sql.statements.schema.literal_names import release_literals
 from argosy.sql.statements.schema.storage import discard_storage, empty_table, with_rebuilt_indexes
 from argosy.sql.statements.schema.views import dependent_views, drop_view
 from argosy.sql.storage.catalog import ForeignKey, Index, Table
+from argosy.sql.storage.catalog_searches import table_with_primary_key
 from argosy.sql.storage.catalog_writes import delete_table
 from argosy.sql.storage.descriptors import Reference
 from argosy.sql.storage.key_encoding import table_prefix
@@ -94,11 +95,16 @@ def without_foreign_key(table: Table, key: ForeignKey) -> Table:
 
 def _drop_named_index(context: SchemaContext, name: ast.TableName, statement: Drop) -> Coro[None]:
     found = yield from context.schema.index(context.transaction, name.name)
+    if context.rules.protects_constraint_indexes:
+        if found is None:
+            owner = yield from table_with_primary_key(context.transaction, name.name)
+        else:
+            owner = found[0] if found[1].constraint or found[1].exclusion else None
+        if owner is not None:
+            message = f"cannot drop index {name.name} because a constraint on table {owner.name} requires it"
+            raise SqlError("2BP01", message, name.location, "use ALTER TABLE ... DROP CONSTRAINT instead")
     if found is not None:
         table, index = found
-        if context.rules.protects_constraint_indexes and (index.constraint or index.exclusion):
-            message = f"cannot drop index {index.name} because a constraint on table {table.name} requires it"
-            raise SqlError("2BP01", message, name.location, "use ALTER TABLE ... DROP CONSTRAINT instead")
         yield from drop_index(context, table, index, statement.cascade, name.location)
     elif not statement.if_exists:
         hint = "use DROP INDEX IF EXISTS to ignore a missing index"

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 
 from argosy.node.base.coroutine import Coro
+from argosy.sql.base.datatypes.builtin.fractions import precision_of
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.lexical import quote_identifier
 from argosy.sql.base.types import Type, TypeInfo
@@ -52,7 +53,7 @@ def create_view(context: SchemaContext, statement: changes.CreateView) -> Coro[N
     if marked := with_clock_words(parse_view_query(statement.text)):
         yield from bind_query(context, marked)
         statement = replace(statement, text=with_fixed_clock(statement.text, marked, context.state.environment()))
-    columns = result_columns(context, query, statement.columns, location)
+    columns = result_columns(context, query, statement.query, statement.columns, location)
     view = View(old.id if old else (yield from allocate_id(transaction)), name, "", columns)
     if old is None:
         _put(context, view, statement.text)
@@ -80,7 +81,7 @@ def _is_placeholder(query: ast.Query) -> bool:
 
 
 def result_columns(
-    context: SchemaContext, query: QueryPlan, aliases: tuple[ast.Column, ...], location: int
+    context: SchemaContext, query: QueryPlan, source: ast.Query, aliases: tuple[ast.Column, ...], location: int
 ) -> tuple[Column, ...]:
     """Return the columns of a view or table that holds a query's result. Raises 42601 or 42701."""
     names, outputs = query.columns, map(to_client_type, query.root.fields)
@@ -93,6 +94,10 @@ def result_columns(
             raise SqlError("42701", f"column {name} appears more than once", location, "give one of them an alias")
     # The type of an expression has no precision. In PostgreSQL's dialect, a plain column keeps that of its table.
     precisions = numeric_precisions(query.root) if context.rules.keeps_declared_types else [None] * len(names)
+    # A cast to plain NUMERIC removes the precision, but leaves no trace in the plan.
+    for item in source.outputs if isinstance(source, ast.Select) else ():
+        if isinstance(item.expression, ast.Cast) and not precision_of(item.expression) and item.alias in query.columns:
+            precisions[query.columns.index(item.alias)] = None
     return tuple(
         Column(name, Type.TEXT if each.type is Type.NULL else each.type, False, declared=precision or each.declared)
         for name, each, precision in zip(names, outputs, precisions, strict=True)

@@ -53,6 +53,8 @@ def _are_independent_rows(insert: plan.Insert, state: TransactionState, is_separ
     table, conflict = insert.table, insert.conflict
     if state.enforces_foreign_keys and any(each.parent == table.name for each in table.foreign_keys):
         return False  # A row could refer to a later one.
+    if state.enforces_foreign_keys and table.foreign_keys and conflict and conflict.alternative == "replace":
+        return False  # A later row could replace one that has no parent.
     if any(each.is_row_key and _is_sometimes_given(insert, each.position) for each in insert.generated):
         return False  # A generated key would avoid those of later rows.
     if is_separate:  # After an error, the separate statements would draw other values.

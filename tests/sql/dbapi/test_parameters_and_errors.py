@@ -69,6 +69,14 @@ def test_executemany_is_atomic(connect):
     assert count_rows(connection) == 80
 
 
+def test_executemany_checks_the_parent_of_a_row_that_a_later_one_replaces(connect):
+    connection = connect()
+    connection.execute("CREATE TABLE child (k INTEGER PRIMARY KEY, parent INTEGER REFERENCES t)")
+    with pytest.raises(dbapi.IntegrityError):
+        connection.executemany("INSERT OR REPLACE INTO child VALUES (?, ?)", [(1, 9), (1, None)])
+    connection.rollback()
+
+
 def test_executemany_joins_the_open_transaction(connect):
     connection, other = connect(), connect(autocommit=True)
     connection.executemany("INSERT INTO t VALUES (?, 'x')", [(1,), (2,)])

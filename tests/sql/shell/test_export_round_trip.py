@@ -7,6 +7,7 @@ TABLES = {
     "v JSONB": """('"42"'), ('"[1]"'), ('42'), ('{"a": [1.10]}'), ('""'), (NULL)""",
     "v JSON": """('"42"'), ('"word"')""",
     "v ANY": "(1), (1.5), (1e300), ('007'), ('1.50'), ('e'), (NULL)",
+    "v TSVECTOR": "(''), ('a'), (NULL)",
     "v DATE": "('infinity'), ('2024-02-29')",
     "v TIMESTAMPTZ": "('-infinity')",
     "v INTEGER, w INTEGER GENERATED ALWAYS AS (v + 1) STORED": "(1), (2)",

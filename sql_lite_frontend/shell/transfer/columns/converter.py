@@ -20,6 +20,8 @@ from argosy.sql.base import json_text
 from argosy.sql.base.datatypes.builtin.fractions import precision_of, value_type
 from argosy.sql.base.datatypes.pg_types import data_type
 from argosy.sql.base.datatypes.registry import CASTS, SQL_TYPES, to_text
+from argosy.sql.base.datatypes.text_search.queries import TsQuery
+from argosy.sql.base.datatypes.text_search.vectors import TsVector
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.rows import Value
 from argosy.sql.base.types import JSON_TYPES, NUMBER_TYPES, Type
@@ -42,6 +44,7 @@ ISO_TIMESTAMPS = re.compile(r"(?>[0-9]{4}-[0-9]{2}-[0-9]{2}[ T].*+\n)*+")
 BOOLEAN_WORDS = dict.fromkeys(("true", "t", "yes", "y", "on", "1", "1.0"), True) | dict.fromkeys(
     ("false", "f", "no", "n", "off", "0", "0.0"), False
 )
+MAY_BE_EMPTY = (TsVector.storage, TsQuery.storage)
 INFINITE_TIMES = ("infinity", "-infinity")
 Report = Callable[[int, str], None]  # Receives a line and a message about it.
 
@@ -63,7 +66,7 @@ class ColumnConverter:
         if isinstance(self._default, tuple):  # A value of type ANY.
             self._default = self._default[1]
         self._special_values: dict[str, str | None] = dict.fromkeys(("", null, EMPTY_TEXT, QUOTED_NULL))
-        if column.type in (Type.TEXT, Type.BLOB, Type.ANY):
+        if column.type in (Type.TEXT, Type.BLOB, Type.ANY, *MAY_BE_EMPTY):
             self._special_values |= {EMPTY_TEXT: "", QUOTED_NULL: null}
         self._rounding_reported = False
         self._fit = data_type(value_type(column)).fit(column.name)
@@ -193,7 +196,7 @@ class ColumnConverter:
                 return base64.b64decode(text, validate=True) if self._typed else _parse_blob(text)
             if self._typed and sql_type in JSON_TYPES and not json_text.is_valid(text):
                 return json_text.quote(text)
-            if not text.strip():
+            if not text.strip() and sql_type not in MAY_BE_EMPTY:
                 return None
             if sql_type in SQL_FORMAT_TYPES or sql_type.element or (sql_type in TIME_TYPES and text in INFINITE_TIMES):
                 return CASTS[sql_type](text)

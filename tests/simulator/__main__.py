@@ -11,7 +11,7 @@ from argosy.testing.runner.trace import enable_trace
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation, variation_options
 from tests.simulator.failure_report import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
-from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
+from tests.simulator.runs import DEFAULT_SECONDS, FURTHER_WORKLOADS, RunConfig
 
 
 class FaultIndexes(click.ParamType):
@@ -32,7 +32,12 @@ class FaultIndexes(click.ParamType):
 @click.command(context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
 @click.option("--seed", required=True, type=int, help="Derive the cluster, faults and operations from this seed.")
 @click.option("--count", default=1, type=click.IntRange(1), help="Run this many consecutive seeds.")
-@click.option("--workload", default="bank", type=click.Choice(sorted(WORKLOADS)), help="Run this client workload.")
+@click.option(
+    "--workload",
+    default="bank",
+    type=click.Choice(sorted(WORKLOADS | FURTHER_WORKLOADS)),
+    help="Run this client workload.",
+)
 @click.option(
     "--seconds",
     default=DEFAULT_SECONDS,

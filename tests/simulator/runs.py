@@ -12,6 +12,7 @@ import pytest
 from argosy.testing.faults.schedule import generate_schedule
 from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.zones import random_layout
+from argosy.testing.workloads.fairness import FairnessWorkload
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
 from tests.shortcuts.selection import AuditFailed
 from tests.shortcuts.variation import RELEASED, Variation
@@ -19,6 +20,8 @@ from tests.shortcuts.variation import RELEASED, Variation
 DEFAULT_SECONDS = 30.0
 # These workloads need larger tiny limits: a long key counts as many, and etcd's keys have no large transactions.
 TINY_FACTORS = {"long-keys": 70, "etcd": 10}
+# A new name in `WORKLOADS` would change the seeds of the others, so a soak runs these beside its cycle.
+FURTHER_WORKLOADS = {FairnessWorkload.name: FairnessWorkload}
 PROJECT_ROOT = Path(__file__).resolve().parents[2]
 # Matches the bytes and numbers in a message, which vary between failures of the same kind.
 VARIABLE_PARTS = re.compile(r"b'(?:[^'\\]|\\.)*'|\d+(?:[.,:@ ]+\d+)*")
@@ -63,7 +66,7 @@ class RunConfig:
     def create_simulation(self) -> Simulation:
         """Return a simulation with these parameters that has not run yet. The caller applies the variation."""
         return Simulation(
-            self.seed, self.workload, self.seconds, self.nodes,
+            self.seed, FURTHER_WORKLOADS.get(self.workload, self.workload), self.seconds, self.nodes,
             faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
             zones=random_layout(self.seed) if self.zones else None,
         )  # fmt: skip

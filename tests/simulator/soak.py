@@ -10,9 +10,9 @@ import sys
 import threading
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from ctypes import c_double
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import chain, islice
 from math import gcd
 from multiprocessing import connection, get_context
@@ -30,7 +30,7 @@ from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
 from tests.simulator import rare_probes
-from tests.simulator.runs import DEFAULT_SECONDS, RunConfig, RunFailure
+from tests.simulator.runs import DEFAULT_SECONDS, FURTHER_WORKLOADS, RunConfig, RunFailure
 
 LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long runs in turn.
 LONG_FACTOR = 10
@@ -38,6 +38,7 @@ FILES_EVERY = 25  # One run in this many uses real files.
 WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
 NO_LEASES_EVERY = 20  # One run in this many has no leases.
 ZONES_EVERY = 7  # One run in this many has zones.
+FURTHER_EVERY = 13  # One seed in this many also runs the `FURTHER_WORKLOADS`.
 # While a probe is missing, further batches of runs follow the planned ones.
 EXTRA_BATCHES_MAX = 12
 EXTRA_BATCH_RUNS = 10
@@ -124,6 +125,11 @@ def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Itera
         number += 1
 
 
+def further_runs(runs: Iterable[RunConfig]) -> list[RunConfig]:
+    """Return the runs of the `FURTHER_WORKLOADS`, with the seeds and options of some of `runs`."""
+    return [replace(run, workload=name) for run in islice(runs, 0, None, FURTHER_EVERY) for name in FURTHER_WORKLOADS]
+
+
 def worker_main(pipe: Any, clock: c_double) -> None:
     """Execute the runs that arrive on the pipe. The worker ignores Ctrl-C, because its parent terminates it."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -199,9 +205,9 @@ class Soak:
         self._echo = echo
         self._workers = [Worker() for _ in range(processes)]
 
-    def run(self, count: int, stop_at_failure: bool, on_progress: Any) -> None:
-        """Execute the next `count` runs. The long ones begin first, so that the workers end together."""
-        waiting = deque(sorted(islice(self._runs, count), key=lambda run: -run.seconds))
+    def run(self, count: int, stop_at_failure: bool, on_progress: Any, further: Iterable[RunConfig] = ()) -> None:
+        """Execute the next `count` runs, and `further`. The long ones begin first, so that the workers end together."""
+        waiting = deque(sorted([*islice(self._runs, count), *further], key=lambda run: -run.seconds))
         while (waiting or any(each.run for each in self._workers)) and not (self.failures and stop_at_failure):
             for worker in self._workers:
                 if worker.run is not None:
@@ -293,7 +299,7 @@ def main(runs: int, seed: int | None, seconds: float, processes: int, stop: bool
     directed = subprocess.Popen([sys.executable, "-m", rare_probes.__name__])
     try:
         with console.status("starting") as status:
-            soak.run(runs, stop, status.update)
+            soak.run(runs, stop, status.update, further_runs(islice(generate_runs(seed, seconds, audit), runs)))
             for _ in range(EXTRA_BATCHES_MAX):
                 if coverage_gaps(PROBES, soak.total) and not soak.failures:
                     soak.run(EXTRA_BATCH_RUNS, stop, status.update)

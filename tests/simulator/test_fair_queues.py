@@ -1,6 +1,6 @@
 """The promises of the queue on a key, with and without faults.
 
-The workload is not in `WORKLOADS`, where a new name would change the seeds that the other workloads get.
+The workload is not in `WORKLOADS`, but in `tests/simulator/runs.py:FURTHER_WORKLOADS`.
 """
 
 import pytest

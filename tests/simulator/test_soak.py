@@ -1,5 +1,7 @@
 """Tests of the soak: coverage probes, accumulated results, the sequence of runs, and worker failures."""
 
+from itertools import islice
+
 import pytest
 
 from argosy.node.raft import candidate, core, leader
@@ -26,6 +28,7 @@ from tests.simulator.soak import (
     execute_run,
     format_coverage_gaps,
     format_summary,
+    further_runs,
     generate_runs,
 )
 
@@ -129,6 +132,13 @@ def test_runs_cycle_through_workloads_and_some_are_long():
     assert max(run.seconds for run in runs) == SECONDS * LONG_FACTOR
     assert [run.seed - 7 for run in runs if run.files] == [FILES_EVERY - 1]
     assert sum(run.wild_clocks for run in runs) == len(runs) // WILD_CLOCKS_EVERY
+
+
+def test_fairness_runs_beside_the_cycle_of_workloads():
+    runs = further_runs(islice(generate_runs(7, SECONDS), 30))
+    assert [(run.seed, run.create_simulation().workload.name) for run in runs] == [
+        (seed, "fairness") for seed in (7, 20, 33)
+    ]
 
 
 @pytest.mark.long

@@ -17,14 +17,12 @@ from argosy.cli.support.admin_client import AdminSession
 from argosy.cli.support.options import WholeTimeSpan, cluster_options
 from argosy.node.base.permissions import USER_NAME_RULE, is_user_name
 from argosy.node.drivers.blocking import BlockingDriver
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.ranges.placement.protocol.access import KEY_ID, VALID_SECONDS, VALID_SECONDS_MAX, AccessRules, Grant, User
 from argosy.ranges.placement.protocol.admin import ListNodes, NodeStatus
 from argosy.ranges.placement.protocol.messages import GetTimestamps
 from argosy.runtime import remote
 from argosy.txn.access import editing
 from argosy.txn.access.passwords import PASSWORD_BYTES_MAX, SALT_BYTES, derive_verifier
-from argosy.txn.client.cluster_version import fetch_cluster_version
 lazy from argosy.node.transport.certificates import read_certificates
 
 ROLES = click.Choice(("admin", "write", "read"))
@@ -134,7 +132,6 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
     """
     with _connect(session) as (connection, driver):
         listing = driver.run(connection.admin_request(ListNodes(), remote.ADMIN_TIMEOUT_SECONDS))
-        can_record = driver.run(fetch_cluster_version(connection.core)) >= SAFE_DEFAULTS_VERSION
     nodes: list[NodeStatus] = [each for each in listing.nodes if each.state != "removed"]
     silent = [each.node for each in nodes if each.dead or each.silent_milliseconds > SILENT_MILLISECONDS]
     if silent and not force:
@@ -149,11 +146,9 @@ def enable(session: AdminSession, gateway_only: bool, force: bool) -> None:
         )
 
     def edit(rules: AccessRules) -> AccessRules:
-        return editing.set_enabled(True, editing.set_gateway_only(gateway_only and can_record, rules))
+        return editing.set_enabled(True, editing.set_gateway_only(gateway_only, rules))
 
     rules = _change(session, edit, "enabled access control")
-    if gateway_only and not can_record:
-        click.echo("the upgrade is not finalized, so pass --gateway-only to `argosy start` too", err=True)
     if gateway_only and not any(user.is_admin and user.verifier for user in rules.users):
         click.echo("no admin has a password for the console; set one with `argosy auth user password`", err=True)
 

@@ -179,7 +179,7 @@ def _plane_lines(status: ClusterStatusResponse, nodes: Sequence[NodeStatus]) -> 
     count = output.format_count
     members, spare = output.format_ids("node", status.pd_members), count(status.pd_fault_tolerance, "more member")
     yield f"control plane: placement driver on {members}, led by node {status.pd_leader}; {spare} can fail"
-    planes = {each.node: planes_of(each, status) for each in nodes}
+    planes = {each.node: planes_of(each) for each in nodes}
     held = [each.range_replicas for each in planes.values() if each.range_replicas]
     replicas = f"{count(sum(held), 'replica')} on {count(len(held), 'node')}"
     yield f"data plane: {count(status.ranges, 'range')} with {replicas}; {_leaders_text(planes)}"
@@ -249,7 +249,7 @@ def print_nodes(session: AdminSession) -> None:
     output.console().print(output.make_table("", NODE_COLUMNS, map(_node_cells, nodes)))
     if disks := [_disk_cells(each) for each in members if each.condition]:
         output.console().print(output.make_table("", DISK_COLUMNS, disks))
-    output.console().print(output.make_table("", PLANE_COLUMNS, [_plane_cells(each, status) for each in members]))
+    output.console().print(output.make_table("", PLANE_COLUMNS, map(_plane_cells, members)))
     for line in _plane_lines(status, nodes):
         click.echo(line)
 
@@ -260,8 +260,8 @@ def _node_cells(node: NodeStatus) -> tuple[object, ...]:
     return node.node, node.address, format_node_state(node), heartbeat, f"{node.busy_percent}%", labels
 
 
-def _plane_cells(node: NodeStatus, status: ClusterStatusResponse) -> tuple[object, ...]:
-    planes = planes_of(node, status)
+def _plane_cells(node: NodeStatus) -> tuple[object, ...]:
+    planes = planes_of(node)
     return node.node, planes.pd_role or "-", planes.range_replicas, planes.range_leaders
 
 

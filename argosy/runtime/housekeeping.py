@@ -61,7 +61,7 @@ class Housekeeping:
             _log.warning("some expired keys could not be deleted, and are still readable; check the disk's space")
         if read_only:
             return
-        yield from store_retention(self.router, self.retention, self.store.hooks.versions)
+        yield from store_retention(self.router, self.retention)
         self._writes_alone = True
         self.is_postponed = may_postpone and not self.store.dispatcher.disk.active
         if self.is_postponed:

@@ -10,7 +10,6 @@ from typing import Final
 from argosy.node.base.config import PD_GROUP_ID
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.errors import NodeError
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.catalog.state_machine import ClusterCatalog
 from argosy.ranges.routing.router import Router
@@ -42,11 +41,10 @@ def _check_current_rules(store: Store, router: Router) -> Coro[None]:
         yield Sleep(RETRY_SECONDS)
 
 
-def record_gateway_only(store: Store, router: Router) -> Coro[None]:
-    """Store `--gateway-only` in the rules, as soon as the cluster version allows it."""
+def record_gateway_only(router: Router) -> Coro[None]:
+    """Store `--gateway-only` in the rules, as soon as the placement driver responds."""
     while True:
-        if store.hooks.versions.version >= SAFE_DEFAULTS_VERSION:
-            with suppress(*OPERATION_ERRORS):
-                yield from editing.change_rules(router, partial(editing.set_gateway_only, True), ATTEMPT_SECONDS)
-                return
+        with suppress(*OPERATION_ERRORS):
+            yield from editing.change_rules(router, partial(editing.set_gateway_only, True), ATTEMPT_SECONDS)
+            return
         yield Sleep(RETRY_SECONDS)

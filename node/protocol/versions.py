@@ -15,8 +15,7 @@ from argosy.node.protocol.messages import Busy, Refused
 from argosy.node.protocol.tags import Tag
 
 FIRST_VERSION: Final = 1
-SAFE_DEFAULTS_VERSION: Final = 18  # the cluster version that stores the retention period, and whose adds keep a TTL
-OBJECTS_VERSION: Final = 19  # the one whose ranges add to CBOR, with fuller descriptions of mappings and queues
+OBJECTS_VERSION: Final = 19  # the cluster version that adds to CBOR, and describes mappings and queues more fully
 IDENTIFY_OBJECT_VERSION: Final = 19  # the one whose definitions may call `pg_identify_object`
 CLIENT_RETENTION_VERSION: Final = 19  # the one in which a client may store the retention period
 VERSION_MAX: Final = 65_535
@@ -39,8 +38,8 @@ class VersionRange(NamedTuple):
 
 # Each range starts at the highest version of the previous release. The lowest cluster version is the floor (rule UP8).
 WIRE_VERSIONS: Final = VersionRange(2, 2)
-CLUSTER_VERSIONS: Final = VersionRange(17, 19)
-FLOOR_RELEASE: Final = "0.8.0"  # the first release that supports the floor
+CLUSTER_VERSIONS: Final = VersionRange(18, 19)
+FLOOR_RELEASE: Final = "0.9.0"  # the first release that supports the floor
 
 
 def incompatibility(supported: VersionRange, version: int, promised: int) -> str:

@@ -7,8 +7,6 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.base.descriptor import format_replicas
 from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE
 from argosy.ranges.placement.protocol.admin import (
-    ClusterStatusResponse,
-    GetClusterStatus,
     ListNodes,
     NodeStatus,
     RangeStatus,
@@ -71,9 +69,8 @@ def execute_show(statement: ast.Show, router: Router, schema: Schema, transactio
     Raises 42P01 for an unknown table, and Unavailable if the placement driver does not respond.
     """
     if statement.subject == "nodes":
-        status = yield from _request(router, GetClusterStatus())
         reply = yield from _request(router, ListNodes())
-        return [_node_row(each, status) for each in reply.nodes]
+        return list(map(_node_row, reply.nodes))
     if statement.subject != "ranges":
         return _catalog_rows(statement, (yield from read_catalog(transaction)))
     table = None
@@ -111,7 +108,7 @@ def _request(router: Router, message: object) -> Coro[Any]:
     return reply
 
 
-def _node_row(node: NodeStatus, status: ClusterStatusResponse) -> Row:
+def _node_row(node: NodeStatus) -> Row:
     labels = " ".join(f"{name}={value}" for name, value in node.labels)
     return (
         node.node,
@@ -121,7 +118,7 @@ def _node_row(node: NodeStatus, status: ClusterStatusResponse) -> Row:
         node.replicas,
         node.leaders,
         labels,
-        *planes_of(node, status),
+        *planes_of(node),
     )
 
 

@@ -1,7 +1,7 @@
 """Directories below the floor (rule UP8).
 
-The archive `cluster-held` has a cluster that 0.8.0 has held at version 15. Node 3 was killed before the last writes,
-and the others right after them. To record it again, call `record` under that release.
+The archives `cluster-held` have a cluster that 0.8.0 has held at version 15, and one that 0.9.0 has held at 17. Node 3
+was killed before the last writes, and the others right after them. To record one, call `record` under its release.
 """
 
 import signal
@@ -20,13 +20,13 @@ from argosy.runtime import remote
 from tests.compat import archives
 from tests.compat.cluster import NODES, Cluster
 
-FORMAT, HELD_VERSION = 18, 15
+HELD_VERSIONS = {18: 15, 21: 17}  # by directory format
 ROUNDS = 100
 
 
-def record() -> None:
+def record(held_format) -> None:
     with tempfile.TemporaryDirectory() as scratch:
-        with Cluster(archives.extract(FORMAT, "cluster-killed", Path(scratch, "data"))) as cluster:
+        with Cluster(archives.extract(held_format, "cluster-killed", Path(scratch, "data"))) as cluster:
             for node in NODES:
                 if node == 3:
                     cluster.retry("upgrade", "hold")
@@ -35,18 +35,19 @@ def record() -> None:
             cluster.retry("split", "zz/m")
             cluster.stop(3, how=signal.SIGKILL)
             with argosy.connect(cluster.address) as db:
-                assert db.cluster_version() == HELD_VERSION
+                assert db.cluster_version() == HELD_VERSIONS[held_format]
                 for number in range(ROUNDS):
                     db.run(lambda tx, number=number: [tx.put(f"zz/{side}/{number:03}", "1") for side in "az"])
                     db.add("zz/count")
                 cluster.stop(1, 2, how=signal.SIGKILL)
-        archives.pack(cluster.folder, archives.archive_path(FORMAT, "cluster-held"))
+        archives.pack(cluster.folder, archives.archive_path(held_format, "cluster-held"))
 
 
 @pytest.mark.extended
-def test_a_majority_of_a_held_and_crashed_cluster_serves_at_the_floor(tmp_path):
+@pytest.mark.parametrize("held_format", HELD_VERSIONS)
+def test_a_majority_of_a_held_and_crashed_cluster_serves_at_the_floor(tmp_path, held_format):
     expected = {b"zz/%c/%03d" % (side, number): b"1" for side in b"az" for number in range(ROUNDS)}
-    with Cluster(archives.extract(FORMAT, "cluster-held", tmp_path)) as cluster:
+    with Cluster(archives.extract(held_format, "cluster-held", tmp_path)) as cluster:
         for node in 3, 1:
             cluster.start(node)
         with argosy.connect(cluster.address, timeout=60) as db:
@@ -62,9 +63,10 @@ def test_a_majority_of_a_held_and_crashed_cluster_serves_at_the_floor(tmp_path):
         wait_for("the rise", lambda: cluster.ask("upgrade", "status")["version"] == CLUSTER_VERSIONS.highest)
 
 
-@pytest.mark.parametrize("highest", [0, HELD_VERSION, CLUSTER_VERSIONS.lowest])
-def test_a_directory_stays_below_the_floor_while_an_earlier_release_runs(tmp_path, monkeypatch, highest):
-    folder = archives.extract(FORMAT, "cluster-held", tmp_path) / "1"
+@pytest.mark.parametrize("held_format", HELD_VERSIONS)
+@pytest.mark.parametrize("highest", [0, *HELD_VERSIONS.values(), CLUSTER_VERSIONS.lowest])
+def test_a_directory_stays_below_the_floor_while_an_earlier_release_runs(tmp_path, monkeypatch, held_format, highest):
+    folder = archives.extract(held_format, "cluster-held", tmp_path) / "1"
     stored = data_dir.stored_identity(folder)
 
     def probe(addresses, tls_dir, cert_name, timeout, hello):
@@ -74,4 +76,4 @@ def test_a_directory_stays_below_the_floor_while_an_earlier_release_runs(tmp_pat
     monkeypatch.setattr(remote, "probe_nodes", probe)
     with pytest.raises(argosy.DirectoryError, match=r"node 2 runs an earlier release.*stop all nodes"):
         argosy.open(folder, listen="127.0.0.1:0")
-    assert data_dir._read_identity(folder) == (FORMAT, replace(stored, incarnation=stored.incarnation + 1))
+    assert data_dir._read_identity(folder) == (held_format, replace(stored, incarnation=stored.incarnation + 1))

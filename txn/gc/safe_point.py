@@ -13,9 +13,7 @@ from typing import NamedTuple
 
 from argosy.node.base.codec import decode_plain, encode_plain
 from argosy.node.base.coroutine import Coro, Signal, Sleep, Spawn
-from argosy.node.base.errors import ClusterTooOld
 from argosy.node.protocol.messages import Done
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionGate
 from argosy.ranges.base.keys import SQL_SPACE, SYSTEM_SPACE
 from argosy.ranges.placement.protocol.messages import SetRetention
 from argosy.ranges.routing.router import Router
@@ -35,12 +33,12 @@ STORE_SECONDS = 5.0  # the timeout of `store_retention`
 CHECKPOINT_SECONDS = 0.25  # how often the position of a pass is persisted
 
 
-def store_retention(router: Router, retention: Retention, versions: VersionGate) -> Coro[None]:
+def store_retention(router: Router, retention: Retention) -> Coro[None]:
     """Try once to store the period that the user has given. From then on, the node follows the stored one."""
-    if retention.source == "option" and versions.version >= SAFE_DEFAULTS_VERSION:
-        with suppress(ClusterTooOld):
-            if type((yield from router.call_pd(SetRetention(retention.seconds), STORE_SECONDS))) is Done:
-                retention.source = "default"
+    if retention.source == "option":
+        reply = yield from router.call_pd(SetRetention(retention.seconds), STORE_SECONDS)
+        if type(reply) is Done:
+            retention.source = "default"
 
 
 class GcSample(NamedTuple):

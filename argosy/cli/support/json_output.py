@@ -77,7 +77,7 @@ def settings_json(
 
 def node_json(status: NodeStatus, cluster: ClusterStatusResponse) -> dict[str, Any]:
     """Return one element of the output of `argosy nodes`."""
-    planes = planes_of(status, cluster)
+    planes = planes_of(status)
     return {
         "node": status.node,
         "address": status.address,

@@ -37,7 +37,7 @@ FORMAT_VERSION = 23
 FORMAT_VERSION_MIN = 5  # Format 5 has no digests in its state store. node/storage/integrity/repair.py adds them.
 # The format of each supported cluster version whose format is not FORMAT_VERSION. A directory keeps it until its node
 # promises a later version, so that the previous release can still open it (rule UP5).
-EARLIER_FORMATS = {17: 21, 18: 22}
+EARLIER_FORMATS = {18: 22}
 PEERS_FORMAT = 17  # the first format whose identity lists the peers
 IDENTITY_BYTES_MAX = 1 << 20
 CLUSTER_ID_BYTES = 16

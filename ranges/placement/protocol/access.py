@@ -6,7 +6,6 @@ from typing import ClassVar, Final, Literal
 from argosy.node.base.codec import Message, UInt, encode
 from argosy.node.base.permissions import USER_NAME_RULE, Permission, is_user_name
 from argosy.node.protocol.tags import Tag
-from argosy.node.protocol.versions import FIRST_VERSION, SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.keys import format_key
 from argosy.ranges.placement.protocol.requests import PdCommand, PdQuery, require
 
@@ -179,11 +178,6 @@ class SetAccessRules(PdCommand, Message, frozen=True, tag=Tag.SET_ACCESS_RULES):
 
     rules: AccessRules
     permission: ClassVar[Permission] = "admin"
-
-    @property
-    def since(self) -> int:  # type: ignore[override]
-        """The cluster version that can store the rules."""
-        return SAFE_DEFAULTS_VERSION if self.rules.checked_at else FIRST_VERSION
 
     def check(self) -> None:
         """Validate the rules."""

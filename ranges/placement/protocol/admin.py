@@ -36,7 +36,7 @@ class NodeStatus(Message, frozen=True, tag=Tag.NODE_STATUS):
     other figures are as in `NodeVitals`, and are None until the node has reported them.
 
     `replicas` and `leaders` include the placement driver's group. `pd_role` is "leader", "follower" or "learner" if
-    the node has a replica of that group, and otherwise empty. Release 0.8.0 omits it.
+    the node has a replica of that group, and otherwise empty.
     """
 
     node: int

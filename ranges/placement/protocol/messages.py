@@ -9,7 +9,6 @@ from argosy.node.protocol.requests import ServiceRequest
 from argosy.node.protocol.tags import Tag
 from argosy.node.protocol.versions import (
     FIRST_VERSION,
-    SAFE_DEFAULTS_VERSION,
     VersionRange,
 )
 from argosy.ranges.base.descriptor import RangeDescriptor
@@ -250,7 +249,7 @@ class NodeHeartbeatResponse(Message, frozen=True, tag=Tag.NODE_HEARTBEAT_RESPONS
     `addresses` is the whole list if the node's copy is outdated, and otherwise empty. `pd_nodes` lists the placement
     driver's nodes. `drops` lists the node's replicas that the catalog confirms as removed. `suspect_nodes` lists the
     silent nodes with the duration of their silence. `target_version` is the version to which `cluster_version` is
-    rising, or else the same. `accepts_gateway_problems` is always set, because release 0.8.0 reads it.
+    rising, or else the same. `accepts_gateway_problems` is unused.
     The node may collect garbage up to `safe_point` (rule F5). It fetches its
     timestamps through the node `timestamp_relay`, unless that is 0 (rule O4). `read_ts` covers every write that was
     acknowledged before the heartbeat was sent (rule PD2).
@@ -306,7 +305,6 @@ class SetRetention(PdCommand, Message, frozen=True, tag=Tag.SET_RETENTION):
     """A command that stores the retention period. The reply is Done."""
 
     seconds: float
-    since: ClassVar[int] = SAFE_DEFAULTS_VERSION
     permission: ClassVar[Permission] = "admin"
 
     def check(self) -> None:

@@ -58,4 +58,4 @@ class PastTimestamp(Message, frozen=True, tag=Tag.PAST_TIMESTAMP):
     start_age: float
     end_age: float
     read_ts: int
-    accepts_time_of_day: bool = False  # It is always set, because release 0.8.0 reads it.
+    accepts_time_of_day: bool = False  # unused

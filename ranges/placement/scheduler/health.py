@@ -288,11 +288,9 @@ class NodePlanes(NamedTuple):
     range_leaders: int
 
 
-def planes_of(node: NodeStatus, status: ClusterStatusResponse) -> NodePlanes:
-    """Separate the placement driver from a node's counts. `status` supplies the role if release 0.8.0 has answered."""
-    role = node.pd_role
-    if role is None:
-        role = Placement(status.pd_members, leader=status.pd_leader).role_of(node.node)
+def planes_of(node: NodeStatus) -> NodePlanes:
+    """Separate the placement driver from a node's counts."""
+    role = node.pd_role or ""
     return NodePlanes(role, max(0, node.replicas - bool(role)), max(0, node.leaders - (role == "leader")))
 
 

@@ -12,11 +12,7 @@ import argosy
 import argosy.testing
 from argosy import dbapi
 from argosy.api.coordination.leases import keep_put
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION, VersionRange
-from argosy.runtime import wiring
 from argosy.runtime.postgres_defaults import set_postgres_defaults
-from argosy.testing.runner import simulation
-from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.client.attempt import writes
 from argosy.txn.leases.attachments import _Attachments
 from argosy.txn.leases.client import lease_client
@@ -27,10 +23,10 @@ REFUSALS = (argosy.NotACounter, argosy.OutOfBounds)
 
 
 @contextmanager
-def two_ranges(is_older=False):
+def two_ranges(buffers_sums=False):
     with pytest.MonkeyPatch.context() as patch:
-        for module in (simulation, sim_cluster, wiring) if is_older else ():
-            patch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, SAFE_DEFAULTS_VERSION - 1))
+        if buffers_sums:  # The commit then reads the keys and buffers their sums (rule K8).
+            patch.setattr("argosy.txn.client.commit.prepare.can_send_adds", lambda writes: False)
         with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
             cluster.split("n")
             yield cluster
@@ -93,8 +89,8 @@ def test_refusal_after_a_stale_read_is_retried(db, price):
 
 
 @pytest.mark.parametrize("changed", ["a", "price"])
-def test_older_cluster_does_not_report_a_refusal_from_a_stale_snapshot(changed):
-    with two_ranges(is_older=True) as cluster:
+def test_buffered_sum_does_not_report_a_refusal_from_a_stale_snapshot(changed):
+    with two_ranges(buffers_sums=True) as cluster:
         db = cluster.database
         db.batch([("a", "3"), ("price", "5")])
         with pytest.raises(argosy.Aborted) as error, db.transaction() as tx:
@@ -135,10 +131,9 @@ def test_invalid_argument_is_refused_at_once(db, arguments, error):
     assert db.count() == 0
 
 
-@pytest.mark.parametrize("is_older", [False, True])
 @pytest.mark.parametrize("options", [{}, {"ttl": 60}])
-def test_autocommit_add_keeps_its_bounds(is_older, options):
-    with two_ranges(is_older) as cluster:
+def test_autocommit_add_keeps_its_bounds(options):
+    with two_ranges() as cluster:
         db = cluster.database
         with pytest.raises(argosy.OutOfBounds):
             db.add("a", -1, minimum=0, **options)
@@ -148,11 +143,11 @@ def test_autocommit_add_keeps_its_bounds(is_older, options):
         assert (error.value.value, db["a"], db.ttl("a") < 100) == (2, b"2", bool(options))
 
 
-@pytest.mark.parametrize("is_older", [False, True])
+@pytest.mark.parametrize("buffers_sums", [False, True])
 @pytest.mark.parametrize("has_lease", [False, True])
 @pytest.mark.parametrize("keys", ["ab", "abx"])
-def test_adds_keep_the_lifetimes_of_their_keys(is_older, has_lease, keys):
-    with two_ranges(is_older) as cluster:
+def test_adds_keep_the_lifetimes_of_their_keys(buffers_sums, has_lease, keys):
+    with two_ranges(buffers_sums) as cluster:
         db = cluster.database
         lifetime = {"lease": db.lease(60, keep_alive=False)} if has_lease else {"ttl": 60}
         for key in "axyz":
@@ -370,9 +365,9 @@ def outcome(db, add, initial, program):
     return results, list(db.scan())
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-def test_adds_equal_a_read_and_a_write(is_older):
-    with two_ranges(is_older) as cluster:
+@pytest.mark.parametrize("buffers_sums", [False, True])
+def test_adds_equal_a_read_and_a_write(buffers_sums):
+    with two_ranges(buffers_sums) as cluster:
 
         @settings(max_examples=150, deadline=None)
         @given(st.tuples(values, values, values), st.lists(steps, min_size=1, max_size=6))

@@ -221,7 +221,7 @@ def test_status_shows_a_non_default_retention_period(address, tmp_path):
 
 
 def answer_with(monkeypatch, status, counts=(), roles=()):
-    """Fake a placement driver whose nodes have these replicas and leaders. Without roles, it is one of 0.8.0."""
+    """Fake a placement driver whose nodes have these replicas and leaders."""
     nodes = tuple(
         NodeStatus(node, f"n{node}:1", (), 1, "up", 0, False, *count, "", pd_role=role)
         for node, (count, role) in enumerate(zip_longest(counts, roles), 1)
@@ -231,7 +231,8 @@ def answer_with(monkeypatch, status, counts=(), roles=()):
 
 
 @pytest.mark.parametrize(
-    ("last_count", "roles"), [((0, 0), ()), ((1, 0), ("follower", "leader", "follower", "learner"))]
+    ("last_count", "roles"),
+    [((0, 0), ("follower", "leader", "follower", "")), ((1, 0), ("follower", "leader", "follower", "learner"))],
 )
 def test_nodes_counts_the_planes_apart_and_json_keeps_the_totals(monkeypatch, last_count, roles):
     status = ClusterStatusResponse(True, 1, 4, 1, (), (), (), (), 0, 0, 0, 0, (), (), 3_600.0, ClusterSettings())
@@ -242,7 +243,7 @@ def test_nodes_counts_the_planes_apart_and_json_keeps_the_totals(monkeypatch, la
         ["1", "follower", "1", "1"],
         ["2", "leader", "1", "0"],
         ["3", "follower", "1", "0"],
-        ["4", "learner" if roles else "-", "0", "0"],
+        ["4", roles[-1] or "-", "0", "0"],
     ]
     assert "on nodes 1, 2, 3, led by node 2" in control
     assert data == "data plane: 1 range with 3 replicas on 3 nodes; node 1 leads 1 range"
@@ -278,7 +279,8 @@ def test_unhealthy_status_lists_problems_and_remedies(monkeypatch):
     status = ClusterStatusResponse(
         False, 0, 3, 1, (2, 3), (1,), ((3, 1),), (), 0, 2, 1, 0, (), (), 3_600.0, ClusterSettings()
     )
-    answer_with(monkeypatch, status.replace(pd_members=(1, 2, 3), pd_leader=1), [(2, 1), (2, 0), (2, 0)])
+    roles = "leader", "follower", "follower"
+    answer_with(monkeypatch, status.replace(pd_members=(1, 2, 3), pd_leader=1), [(2, 1), (2, 0), (2, 0)], roles)
     result = run("status")
     assert (result.exit_code, result.output.splitlines()) == (
         1,

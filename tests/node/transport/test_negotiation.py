@@ -45,7 +45,7 @@ def test_peer_below_the_floor_is_refused(network, highest, old, advice):
         assert client.events_of(Connected)
     else:
         assert not client.events_of(Connected)
-        assert f"from before release 0.8.0; {advice}" in client.transport.last_error
+        assert f"from before release 0.9.0; {advice}" in client.transport.last_error
 
 
 def test_hello_may_have_later_fields():

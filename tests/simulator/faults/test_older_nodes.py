@@ -11,12 +11,13 @@ from argosy.node.protocol.messages import Refused
 from argosy.node.protocol.versions import CLUSTER_VERSIONS, Unsupported, VersionRange
 from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
-from argosy.ranges.placement.protocol.messages import SetRetention
 from argosy.runtime import wiring
 from argosy.runtime.monitoring.messages import GetNodeMetrics
 from argosy.testing.runner import simulation
+from argosy.txn.requests.conditional import Add
 from argosy.txn.requests.get import GetRequest
 
+KEY = b"\x10key"
 PREVIOUS = VersionRange(CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.lowest)
 
 
@@ -51,14 +52,14 @@ def reply_types(run, node, *messages):
 
 
 def test_newer_requests_are_refused_without_being_sent(mixed):
-    database, newer = mixed.admin_client.database, SetRetention(60.0)
+    database, newer = mixed.admin_client.database, Add(bytes(16), 0, KEY, 1, is_cbor=True)
     execute(mixed, database.put(b"key", b"value"))
     assert execute(mixed, database.get(b"key")) == b"value"
     assert reply_types(mixed, 1, ActAs("ada", encode(newer)), *[newer] * 2000) == {Unsupported}
     assert reply_types(mixed, 2, ProxyRequest(1, 0, 0, encode(newer))) == {Unsupported}
     assert reply_types(mixed, 1, GetRequest(())) == {Refused}
-    with pytest.raises(argosy.ClusterTooOld, match="needs cluster version 18"):
-        execute(mixed, database.router.call_pd(newer, 10.0))
+    with pytest.raises(argosy.ClusterTooOld, match="needs cluster version 19"):
+        execute(mixed, database.router.call(KEY, newer, 10.0))
 
 
 def test_monitored_node_refuses_and_counts_an_invalid_request(mixed):

@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.sql.base import json_text
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import BATCH_ROWS
@@ -211,13 +210,6 @@ def test_no_stored_definition_depends_on_keys(run, pg, template):
 
 def test_stored_code_that_reads_keys_counts_as_using_tables():
     assert parse_stored_program("sql", "SELECT count(*) FROM argosy_keys()", "f", (), "value").uses_tables
-
-
-def test_a_view_needs_the_cluster_version_and_a_query_does_not(sql, at_version):
-    with at_version(SAFE_DEFAULTS_VERSION - 1):
-        assert sql("SELECT * FROM argosy_keys('none')") == []
-        with pytest.raises(SqlError, match="storing argosy_mapping needs cluster version"):
-            sql("CREATE VIEW v AS SELECT * FROM argosy_mapping('m')")
 
 
 def test_a_stored_function_of_the_same_name_is_reached_through_its_schema(pg):

@@ -3,11 +3,9 @@
 from typing import TYPE_CHECKING
 
 from argosy.node.base.coroutine import Coro
-from argosy.node.protocol.versions import SAFE_DEFAULTS_VERSION
 from argosy.ranges.base.config import KEY_BYTES_MAX
 from argosy.txn.client.attempt.reads import ReadSet
 from argosy.txn.client.attempt.state import TxnState
-from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.commit_set import CommitSet, LockTerms, for_reads
 from argosy.txn.client.commit.plan import Validation, can_send_adds, max_commit_ts
 from argosy.txn.client.locks.committing import dependencies_of, with_marks, write_marks
@@ -51,8 +49,7 @@ def prepare(
 def _prepare_adds(transaction: "KvTransaction", validation: Validation, was_refused: bool) -> Coro[KeyAdds]:
     """Return the adds for the ranges to evaluate (rule K6), or else none, and buffer their sums (rule K8)."""
     writes, hook = transaction.state.writes, transaction.state.terms.hook
-    may_send = not was_refused and (yield from has_cluster_version(transaction.database, SAFE_DEFAULTS_VERSION))
-    if may_send and can_send_adds(writes) and (hook is None or (yield from hook.may_send_adds(transaction))):
+    if not was_refused and can_send_adds(writes) and (hook is None or (yield from hook.may_send_adds(transaction))):
         return tuple(sorted([(key, pending.addition) for key, pending in writes.adds.items()]))
     may_be_stale = validation is not Validation.NEW_SNAPSHOT and transaction.state.start_ts > 0
     try:

@@ -87,9 +87,9 @@ def node_json(
     }
 
 
-def planes_json(node: NodeStatus | None, status: ClusterStatusResponse | None) -> dict[str, Any]:
+def planes_json(node: NodeStatus | None) -> dict[str, Any]:
     """Return a node's role in the control plane and its counts in the data plane, or nothing if they are unknown."""
-    return {} if node is None or status is None else planes_of(node, status)._asdict()
+    return {} if node is None else planes_of(node)._asdict()
 
 
 def range_json(status: RangeStatus, figures: RangeFigures, notation: KeyNotation) -> list[Any]:

@@ -125,7 +125,7 @@ class ConsoleFeed:
                 "status": None if self._status is None else documents.status_json(self._status, self._notation),
                 "nodes": [
                     documents.node_json(node, address, known.get(node), is_current, node in answered, rates.get(node))
-                    | documents.planes_json(known.get(node), self._status)
+                    | documents.planes_json(known.get(node))
                     for node, address in sorted(addresses.items())
                 ],
                 "series": list(self._series.points),

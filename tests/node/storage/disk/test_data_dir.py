@@ -172,7 +172,7 @@ def test_old_directory_rises_to_the_floor_only_when_its_upgrade_finishes(tmp_pat
     directory.finish_upgrade()
     directory.close()
     assert (directory.identity.cluster_version, directory.identity.promised_version) == (floor, floor)
-    assert data_dir._read_identity(tmp_path) == ((12, old) if read_only else (21, directory.identity))
+    assert data_dir._read_identity(tmp_path) == ((12, old) if read_only else (22, directory.identity))
 
 
 def test_promise_keeps_an_older_release_out_even_if_the_format_is_the_same(path: Path) -> None:

@@ -184,6 +184,12 @@ def test_pg_dump_needs_only_the_domains_that_it_uses(shell, definition, start):
     assert 'type "past" does not exist' in printed
 
 
+def test_pg_dump_may_name_a_domain_like_an_unsupported_type(shell):
+    script = "CREATE DOMAIN public.money AS numeric(6, 2);\nCREATE TABLE public.prices (m public.money);\n"
+    assert load(shell, PG_DUMP.replace(MEANINGFUL, f"{script}INSERT INTO public.prices VALUES (1.234);\n"))[0]
+    assert str(shell.rows("SELECT m FROM prices")[0][0]) == "1.23"
+
+
 def test_pg_dump_names_the_missing_extra(shell, monkeypatch):
     monkeypatch.setattr("argosy.sql.shell.administration.find_spec", lambda _: None)
     succeeded, printed = load(shell, PG_DUMP, keep_going=True)

@@ -18,6 +18,7 @@ FIRST_VERSION: Final = 1
 OBJECTS_VERSION: Final = 19  # the cluster version that adds to CBOR, and describes mappings and queues more fully
 IDENTIFY_OBJECT_VERSION: Final = 19  # the one whose definitions may call `pg_identify_object`
 CLIENT_RETENTION_VERSION: Final = 19  # the one in which a client may store the retention period
+SEPARATE_POSTGRES_VERSION: Final = 19  # the one in which `postgres` can be a database of its own
 VERSION_MAX: Final = 65_535
 FINALIZE_ADVICE: Final = "upgrade all nodes, and run `argosy upgrade finalize`"
 

@@ -10,6 +10,8 @@ import re
 from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from math import isfinite
+from operator import itemgetter
 from pathlib import Path
 from stat import S_IMODE
 from tempfile import mkstemp
@@ -74,8 +76,9 @@ def export_rows(context: TransferContext, argument: str) -> None:
     if is_nested:
         nested = {position for position, each in enumerate(result.column_types) if each.type in JSON_TYPES}
         formatter = partial(format_json_lines, nested=nested)
-    if query != source and "EXACT" not in options and (is_nested or path.suffix.lower() in SPREADSHEET_SUFFIXES):
-        formatter = partial(_refusing_changes, formatter, JSON_TYPES if is_nested else (Type.ANY,), result)
+    if query != source and "EXACT" not in options and formatter is not format_markdown:
+        types = JSON_TYPES if is_nested else (Type.ANY,) if path.suffix.lower() in SPREADSHEET_SUFFIXES else ()
+        formatter = partial(_refusing_changes, formatter, types, result)
     with atomic_write(path) as output:
         count = _write(context, output, formatter, result, check_row)
     context.screen.print_status(f"exported {format_row_count(count)} to {path}")
@@ -85,7 +88,11 @@ def export_rows(context: TransferContext, argument: str) -> None:
 def _refusing_changes(
     formatter: Formatter, types: Container[Type], result: Result, names: Sequence[str], batches: Iterator[Rows], _: bool
 ) -> Iterator[str]:
-    """Format a table. Raises `ShellError` if `.import` would read a value of one of the `types` as another one."""
+    """Format a table. Raises `ShellError` if `.import` would read a value of one of the `types` as another one.
+
+    It does so too for a number that is not finite.
+    """
+    numbers = [position for position, each in enumerate(result.column_types) if each.type is Type.REAL]
     positions = [position for position, each in enumerate(result.column_types) if each.type in types]
     only_json_text: dict[int, bool] = {}
 
@@ -94,6 +101,10 @@ def _refusing_changes(
         return ShellError(f"column {names[position]} has {problem}", hint)
 
     def checked(rows: Rows) -> Rows:
+        for position in numbers:
+            if not all(map(isfinite, filter(None, map(itemgetter(position), rows)))):
+                hint = "use \\copy with --dialect postgres, or add EXACT before the file to write it anyway"
+                raise ShellError(f"column {names[position]} has NaN or infinity, which .import cannot read", hint)
         for position, value in ((at, row[at]) for at in positions for row in rows if isinstance(row[at], str)):
             if Type.ANY in types:
                 if untyped_value(value) != value:

@@ -44,6 +44,15 @@ def test_file_that_would_not_come_back_needs_exact(shell, tmp_path, columns, row
     assert shell.run_command(f".export EXACT {file.format(tmp_path)} source") == "ok "
 
 
+@pytest.mark.parametrize("value", ["NaN", "-Infinity"])
+@pytest.mark.parametrize("file", FILES)
+def test_number_that_is_not_finite_needs_exact(shell, tmp_path, file, value):
+    shell.rows(f"CREATE TABLE source (k INTEGER, v REAL DEFAULT postgres('''{value}''::float8'))")
+    shell.rows("INSERT INTO source (k) VALUES (1)")
+    assert "add EXACT" in shell.run_command(f".export {file.format(tmp_path)} source")
+    assert not list(tmp_path.iterdir())
+
+
 @pytest.mark.parametrize(
     ("second", "option", "value"), [("null", "", "42"), ("null", "NESTED", '"42"'), ("1", "NO NESTED", "42")]
 )

@@ -368,6 +368,7 @@ class AsyncDatabase(AsyncKeyValueBase, AsyncRecipeMethods, AsyncBackupMethods, A
         attempt = self._core.begin()
         try:
             yield AsyncTransaction(attempt, self._runner)
+            attempt.state.terms.note_only_attempt()
             await self._runner.run(attempt.commit(find_conflict=True))
             if watched_commits:
                 note_commit(attempt)

@@ -31,7 +31,8 @@ class Aborted(ArgosyError):
     """
 
     is_blocked = False  # whether the commit met a lock or an intent on `key`, and not a change
-    is_behind_turn = False  # whether it met a protected turn there, after which its writes are next (rule Q4)
+    is_behind_lock = False  # whether a lock or a protected turn has refused a prewrite there (rule N3)
+    is_behind_turn = False  # whether that was a protected turn, after which its writes are next (rule Q4)
     space = b""  # the first byte of the range key of `key`, if a commit has reported that
 
     def __init__(self, why: str, key: bytes | None = None) -> None:

@@ -90,6 +90,31 @@ def test_transaction_that_only_adds_waits_for_a_lock_of_its_own_client():
     simulate(main)
 
 
+@pytest.mark.parametrize(("seconds", "expected"), [(1.0, [b"3", b"1"]), (11.0, [b"2", None])])
+def test_block_that_writes_to_several_ranges_waits_for_a_lock_until_its_timeout(seconds, expected):
+    async def write(cluster):
+        began = cluster.now
+        with suppress(argosy.Aborted):
+            async with cluster.database.transaction() as tx:
+                tx.add("account", 1)
+                tx.put("zero", "1")
+        return cluster.now - began
+
+    async def main(cluster):
+        db = cluster.database
+        await cluster.split("y")
+        async with db.transaction() as holder:
+            await holder.get("account", for_update=True)
+            writing = asyncio.create_task(write(cluster))
+            await cluster.run_for(seconds)
+            assert await holder.get("zero") is None
+            holder.put("account", "2")
+        assert await writing == pytest.approx(min(seconds, 10.0), abs=0.4)
+        assert await db.get_many(["account", "zero"]) == expected
+
+    simulate(main, nodes=1)
+
+
 def test_lock_returns_the_value_of_a_commit_that_another_range_has_pushed():
     async def lock(db):
         async with db.transaction() as tx:

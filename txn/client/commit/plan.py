@@ -142,10 +142,12 @@ def _is_small(commit_set: CommitSet) -> bool:
 
 
 def may_repeat(state: TxnState, error: Aborted) -> bool:
-    """Return whether a commit whose round was aborted can succeed after a turn, or on a newer snapshot."""
+    """Return whether a commit whose round was aborted can succeed after a turn or a lock, or on a newer snapshot."""
     if state.phase is not SENDING:  # An earlier error is that of a dependency.
         return False
     if error.is_behind_turn and not state.terms.aborts_at_lock:
+        return True
+    if error.is_behind_lock and state.terms.is_only_attempt:
         return True
     if not has_dependencies(state):
         return False

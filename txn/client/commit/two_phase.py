@@ -210,7 +210,7 @@ class TwoPhaseSender:
             reply = yield Send(node, 0, 0, GetConflictKey(self.submission.txn_id), RPC_TIMEOUT_SECONDS)
             if type(reply) is ConflictKeyResponse and reply.key is not None:
                 error = blocked_error(reply.key)
-                error.is_behind_turn = reply.is_turn
+                error.is_behind_lock, error.is_behind_turn = reply.is_lock, reply.is_turn
         return Failed(error)
 
     def _timed_out(self) -> Failed:

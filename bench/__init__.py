@@ -18,12 +18,13 @@ alternating runs (A B A B). Only `argosy bench scaling --connect` covers several
 etcd, PostgreSQL, SQLite, LMDB and diskcache.
 
 - `cli`: the entry point and exit codes of `argosy bench`.
-- `commands`: one module per family of commands.
+- `suite`: the run of all benchmarks, and the HTML report.
+- `scenarios`: one module per benchmark, with its command and its section of the report.
+- `command`: the options, the output and the columns that they share.
+- `plots`: the plots.
 - `harness`: node and etcd processes, load generators and CPU accounting.
 - `workloads`: client behavior, such as YCSB and bank transfers.
-- `scenarios`: one module per benchmark.
 - `results`: result rows, their output and their comparison.
-- `suite`: the benchmark suite and its HTML report.
 - `demo`: the program behind `make demo`.
 """
 

@@ -1,20 +1,20 @@
 """The `argosy bench` command line.
 
 The exit code is 0 on success, 1 if a measurement is invalid (with a one-line reason), and 130 after an interrupt.
-The commands are in `bench/commands/`.
 """
 
 import os
 import signal
 import sys
+from collections import ChainMap, UserDict
+from importlib import import_module
 from pathlib import Path
 from types import FrameType
 from typing import Any
 
 import click
 
-from argosy.bench.commands import FAMILIES, MAIN_COMMANDS, commands_of
-from argosy.bench.commands.output import EXIT_INTERRUPTED
+from argosy.bench.command.output import EXIT_INTERRUPTED
 from argosy.bench.harness.compiled_build import exec_compiled_build
 from argosy.bench.results.errors import BenchFailed
 from argosy.cli.support.streams import flushed_on_exit
@@ -22,16 +22,36 @@ from argosy.node.base.child_process import PACKAGE_ROOT
 from argosy.testing.checkers.history import Violation
 lazy from argosy.cli.support.group import write_sections
 
+# The module of each command, under its heading in `--help`. The module defines it as `NAME_command`.
+COMMANDS = {
+    "All benchmarks and their results": dict.fromkeys(("suite", "report", "compare"), "suite.commands"),
+    "Throughput and latency": {
+        "kv": "scenarios.kv",
+        "bank": "scenarios.bank",
+        "etcd": "scenarios.etcd",
+        "embedded": "scenarios.embedded",
+        "features": "scenarios.features.run",
+    },
+    "SQL": {"pgbench": "scenarios.pgbench.run", "tpcc": "scenarios.tpcc.run", "tpch": "scenarios.tpch.run"},
+    "Cluster size and failures": {
+        "scaling": "scenarios.scaling.run",
+        "planes": "scenarios.planes.run",
+        "elasticity": "scenarios.elasticity",
+        "simulated-scale": "scenarios.simulated.run",
+        "failover": "scenarios.failover",
+    },
+}
+
+
+class _LazyCommands(UserDict[str, Any]):
+    """Commands by name. A lookup imports the module, so that a benchmark's process holds no other benchmark."""
+
+    def __getitem__(self, name: str) -> Any:
+        return getattr(import_module(f"argosy.bench.{self.data[name]}"), f"{name.replace('-', '_')}_command")
+
 
 class BenchGroup(click.Group):
-    """A command group that reports a failed measurement in one line and lists its commands by family."""
-
-    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the main commands first, and then the others by family."""
-        sections = {"Main benchmarks": list(MAIN_COMMANDS)}
-        for family, heading in FAMILIES.items():
-            sections[heading] = [str(each.name) for each in commands_of(family) if each.name not in MAIN_COMMANDS]
-        write_sections(formatter, sections, {name: each.short_help or "" for name, each in self.commands.items()})
+    """A command group that reports a failed measurement in one line."""
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command, and turn failed measurements and interrupts into exit codes."""
@@ -46,6 +66,11 @@ class BenchGroup(click.Group):
         raise click.ClickException(str(_first_leaf_error(failure))) from failure
 
 
+class _GroupWithHeadings(BenchGroup):
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        write_sections(formatter, COMMANDS, {name: each.short_help or "" for name, each in self.commands.items()})
+
+
 def _on_sigterm(_: int, frame: FrameType | None) -> None:
     """Forward SIGTERM to the current SIGINT handler, so that trio and open databases are not interrupted mid-step."""
     handler = signal.getsignal(signal.SIGINT)
@@ -57,7 +82,11 @@ def _first_leaf_error(error: BaseException) -> BaseException:
     return _first_leaf_error(error.exceptions[0]) if isinstance(error, BaseExceptionGroup) else error
 
 
-@click.group(cls=BenchGroup, context_settings={"help_option_names": ["-h", "--help"], "show_default": True})
+@click.group(
+    cls=_GroupWithHeadings,
+    commands=_LazyCommands(ChainMap(*COMMANDS.values())),
+    context_settings={"help_option_names": ["-h", "--help"], "show_default": True},
+)
 def main() -> None:
     """Benchmark Argosy on this machine, with real processes over loopback.
 
@@ -74,11 +103,6 @@ def main() -> None:
         raise click.ClickException("the benchmarks need Linux, because they read /proc; run them in a Linux container")
     if not Path(os.environ.get("ARGOSY_BENCH_DIR") or ".").is_dir():
         raise click.ClickException(f"ARGOSY_BENCH_DIR is not a directory: {os.environ['ARGOSY_BENCH_DIR']}")
-
-
-for family in FAMILIES:
-    for command in commands_of(family):
-        main.add_command(command)
 
 
 def run() -> None:

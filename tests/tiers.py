@@ -16,7 +16,7 @@ QUICK_FOLDERS = (
     *("sql/postgres/locks", "sql/postgres/values"),
 )
 LINUX_PATHS = (
-    *("bench/", "live/test_bench", "live/postgres/test_bench", "live/test_cpu_cap", "stress/"),
+    *("bench/", "perf/", "live/test_bench", "live/postgres/test_bench", "live/test_cpu_cap", "stress/"),
     *("live/test_full_disk", "node/storage/test_full_disk", "live/test_gateway_processes"),
 )
 # The test files that may have no case in the quick or the extended tier, each with its reason.

@@ -1,12 +1,11 @@
 """Runs a workload against a cluster through the client library, in one trio loop, and records its latencies.
 
-`measure` is a closed loop: each client starts its next step when the previous one has finished. `run_paced` is an open
-loop: steps start at a fixed rate, whether or not earlier ones have finished. The client is written in Python too, so
-the result of `measure` includes its CPU usage.
+Each client starts its next step when the previous one has finished. The client is written in Python too, so the result
+includes its CPU usage.
 """
 
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -142,50 +141,6 @@ async def running_clients(
         for number in range(clients):
             nursery.start_soon(run_client, executors[number % connections], number + 1)
         yield
-
-
-Sample = tuple[float, float]  # A request's due time and its latency from that time, in seconds.
-IN_FLIGHT_MAX = 20_000
-
-
-def run_paced(
-    cluster: ProcessCluster, workload: Workload, connections: int, per_second: float, scenario: Callable[[], None]
-) -> list[Sample]:
-    """Start steps at a fixed rate while `scenario` runs in another thread, and return the samples by due time.
-
-    Steps do not wait for earlier ones, so an outage affects every request that is due during it. Times come from
-    `time.perf_counter`.
-    """
-    return trio.run(_run_paced, cluster, workload, connections, per_second, scenario)
-
-
-async def _run_paced(
-    cluster: ProcessCluster, workload: Workload, connections: int, per_second: float, scenario: Callable[[], None]
-) -> list[Sample]:
-    samples: list[Sample] = []
-    sent = 0
-
-    async def run_step(execute: ExecuteFn, client: int, due: float) -> None:
-        await execute(partial(workload.step, client))
-        samples.append((due, time.perf_counter() - due))
-
-    async def start_steps(executors: Sequence[ExecuteFn], requests: trio.Nursery) -> None:
-        nonlocal sent
-        started = time.perf_counter()
-        while True:
-            while (due := started + sent / per_second) <= time.perf_counter():
-                if sent - len(samples) > IN_FLIGHT_MAX:
-                    raise BenchFailed(f"more than {IN_FLIGHT_MAX} requests are in flight; lower the request rate")
-                requests.start_soon(run_step, executors[sent % len(executors)], sent, due)
-                sent += 1
-            await trio.sleep(max(0.0, due - time.perf_counter()))
-
-    clients = _connect_clients(cluster, connections)
-    async with clients as executors, trio.open_nursery() as requests, trio.open_nursery() as pacer:
-        pacer.start_soon(start_steps, executors, requests)
-        await trio.to_thread.run_sync(scenario, abandon_on_cancel=True)
-        pacer.cancel_scope.cancel()
-    return sorted(samples)
 
 
 def _require_success(workload: Workload) -> None:

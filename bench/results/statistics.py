@@ -10,6 +10,7 @@ from statistics import median
 from typing import Any
 
 ResultRow = dict[str, Any]
+BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 SMALL_RATIO = 0.1  # Smaller ratios need a third decimal place.
 SMALL_RATE = 100  # Smaller rates keep two decimal places.
 # These metrics are recorded per run and compared between systems.
@@ -142,13 +143,6 @@ def ratio_row(ours: ResultRow, theirs: ResultRow) -> ResultRow:
     row |= {name: _round_ratio(median(values)) for name, values in pairs.items()}
     row |= {"per_second_min": min(pairs["per_second"]), "per_second_max": max(pairs["per_second"])}
     return row | {"runs": pairs}
-
-
-def unpaired_ratio(metric: str, over: ResultRow, under: ResultRow) -> list[float]:
-    """Return the ratio of a metric in rows whose runs did not alternate, and its extremes over all pairs of runs."""
-    ours, theirs = over["runs"][metric], under["runs"][metric]
-    pairs = (over[metric], under[metric]), (min(ours), max(theirs)), (max(ours), min(theirs))
-    return [round(one / max(1, other), 2) for one, other in pairs]
 
 
 def _round_ratio(ratio: float) -> float:

@@ -1,23 +1,20 @@
-"""The benchmarks. Each module has a `run` function that produces result rows.
+"""The benchmarks. Each is a module, or a package with a module `run`.
 
-- `features`: each feature through each interface, compared with its natural peer.
+That module defines the command, which `bench/cli.py` lists, and the report's `SECTION`, which `bench/suite/sections.py`
+lists. Checks of Argosy itself belong in `tests/perf/`, and the comparison of one feature with a peer in `features`.
+
 - `kv`: single puts and gets, optionally compared with etcd.
-- `ycsb`: the YCSB workloads A to F.
+- `ycsb`: the YCSB workloads A to F, which the command of `kv` runs.
 - `bank`: transactions over two ranges, optionally compared with etcd.
-- `coordination`: watches, compare-and-set, locks, leases and the etcd gateway, optionally compared with etcd.
+- `etcd`: puts and gets through the etcd gateway, optionally compared with etcd.
+- `embedded`: an embedded database, compared with SQLite and LMDB.
+- `features`: each feature through each interface, compared with its natural peer.
 - `pgbench`: PostgreSQL's benchmark, compared with PostgreSQL.
 - `tpcc`: a benchmark that is derived from TPC-C, optionally compared with PostgreSQL.
-- `sql_bulk`: statements on a whole table, compared with PostgreSQL.
-- `neighbours`: a quiet application beside the work of a busy one.
-- `cost`: the calls, requests, log entries and syncs of single operations.
-- `contention`: many clients that increment one counter.
-- `bulk`: bulk loading, scans and repair, optionally compared with another release.
-- `large`: costs that must not grow with the size or the age of a database.
-- `metrics`: the cost of scraping every node's metrics.
-- `endurance`: rate, memory and disk use over many retention periods.
-- `idle`: the CPU and memory cost of idle ranges.
-- `local`: the benchmarks that need no multi-node cluster.
-- `scaling`: throughput and cost by cluster size.
+- `tpch`: analytical queries, compared with SQLite.
+- `scaling`: throughput by cluster size.
 - `planes`: the requests to the ranges and to the placement driver, and outages of the latter.
-- `resilience`: behavior under faults, cluster changes and overload.
+- `elasticity`: throughput over time while nodes join.
+- `simulated`: the work per node in large simulated clusters.
+- `failover`: the outage after a leader is killed.
 """

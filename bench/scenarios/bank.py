@@ -12,7 +12,31 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
+import click
+
+from argosy.bench.command.options import (
+    SECONDS_TYPE,
+    best_option,
+    json_option,
+    nodes_option,
+    runs_option,
+    seed_option,
+)
+from argosy.bench.command.output import run_and_print
+from argosy.bench.command.section import (
+    CLIENT_COLUMNS,
+    CPU_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    THROUGHPUT_COLUMNS,
+    RowBatches,
+    Section,
+    available_baseline,
+)
 from argosy.bench.harness import etcd, runner
 from argosy.bench.harness.closed_loop import ClosedLoop
 from argosy.bench.harness.cluster import CLUSTER_SETTINGS, ProcessCluster, wait_for
@@ -31,6 +55,7 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveLeader, MoveReplica
 
 CONCURRENCIES = (Concurrency(64, 1), Concurrency(1, 64), Concurrency(1, 256), Concurrency(1, 1024))
+BEST_ACCOUNTS_MIN = 10_000  # The search runs up to 2,048 transfers at once, and an aborted one fails the benchmark.
 
 RunFn = Callable[[], RunResult]
 
@@ -214,3 +239,79 @@ def spread_leaders(cluster: ProcessCluster, node_count: int) -> list[int]:
         return []
 
     return [cluster.slot_of(node) - 1 for node in wait_for(f"range leaders on {node_count} nodes", try_spread)]
+
+
+@click.command("bank", short_help="Measure transactions that span two ranges.")
+@nodes_option
+@click.option("--clients", default=64, type=click.IntRange(1, 1024), help="Run this many concurrent clients.")
+@click.option(
+    "--connections",
+    default=1,
+    type=click.IntRange(1, 1024),
+    help="Share this many connections among the clients.",
+)
+@click.option("--ranges", default=2, type=click.IntRange(2, 1000), help="Spread the accounts over this many ranges.")
+@click.option(
+    "--accounts", default=10_000, type=click.IntRange(10, 1_000_000), help="Create this many accounts per range."
+)
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@runs_option
+@click.option("--add", is_flag=True, help="Change the accounts with tx.add, instead of reading and writing them.")
+@click.option("--hot", is_flag=True, help="Let every transfer touch one and the same account.")
+@click.option(
+    "--peer",
+    type=click.Choice(["etcd", "puts", "reads"]),
+    help="Alternate with etcd, with Argosy's puts or with transfers that read, and print the ratios.",
+)
+@seed_option
+@best_option
+@json_option
+def bank_command(as_json: bool, peer: str | None, **shape: Any) -> None:
+    """Measure bank transfers between ranges whose leaders are on different nodes.
+
+    Each transfer is a strictly serializable transaction that reads and writes two keys in two ranges. At the end, the
+    total balance must equal the initial total, both in the latest state and at the commit timestamps of some transfers.
+
+    With --peer etcd, the runs alternate with the same transfers on etcd, which reads both accounts and then writes both
+    if they are unchanged, also with --add. With --peer puts, they alternate with puts to one range of another cluster.
+    The ratio of `cpu_us_per_request_all` is then the nodes' cost of a transfer, in puts. With --add and --peer reads,
+    they alternate with transfers that read the same accounts.
+    """
+    if shape["clients"] % shape["connections"]:
+        raise click.UsageError("--clients must be a multiple of --connections")
+    if peer == "reads" and not shape["add"]:
+        raise click.UsageError("--peer reads needs --add")
+    if shape["best"] and shape["hot"]:
+        raise click.UsageError("--best cannot be combined with --hot, where more clients only wait longer")
+    if shape["best"] and shape["ranges"] * shape["accounts"] < BEST_ACCOUNTS_MIN:
+        raise click.UsageError(f"--best needs {BEST_ACCOUNTS_MIN:,} accounts in all; raise --accounts or --ranges")
+    run_and_print(as_json, lambda progress: run(BankParams(**shape), peer, progress))
+
+
+def _run_section(seed: int, progress: ProgressFn) -> RowBatches:
+    yield run(BankParams(seconds=RUN_SECONDS, runs=RUNS, seed=seed), available_baseline(), progress)
+
+
+SECTION = Section(
+    "bank",
+    "Transactions over two ranges, compared with etcd",
+    (
+        "64 clients transfer money between accounts. Each transfer is a strictly serializable "
+        "transaction that reads and writes two keys in two ranges, whose leaders are on different "
+        "nodes. At the end, the total balance is verified in the latest state and at several timestamps "
+        "during the run. etcd does the same transfers: it reads both accounts, and then writes both in a "
+        "transaction that compares their revisions. The two systems are measured in alternating runs.",
+        "Each system's client is a Python program with one connection: Argosy's library, and a minimal gRPC "
+        "client for etcd. The table includes their CPU usage.",
+    ),
+    ID_COLUMNS
+    | {"clients": "clients", "connections": "connections"}
+    | THROUGHPUT_COLUMNS
+    | LATENCY_COLUMNS
+    | CPU_COLUMNS
+    | CLIENT_COLUMNS,
+    30.0,
+    _run_section,
+    "beside",
+    baselines=("etcd",),
+)

@@ -5,7 +5,34 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from itertools import cycle, islice
+from typing import Any
 
+import click
+
+from argosy.bench.command.options import (
+    SECONDS_TYPE,
+    best_option,
+    json_option,
+    nodes_option,
+    operation_options,
+    reject_ignored_options,
+    runs_option,
+    seed_option,
+)
+from argosy.bench.command.output import run_and_print
+from argosy.bench.command.section import (
+    CLIENT_COLUMNS,
+    CPU_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    LOAD_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    THROUGHPUT_COLUMNS,
+    RowBatches,
+    Section,
+    available_baseline,
+)
 from argosy.bench.harness import etcd
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.concurrency import Concurrency, System, compare_at_best
@@ -18,6 +45,7 @@ from argosy.bench.results.errors import LeaderMoved
 from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, summary_row
 from argosy.bench.workloads.keys import KEY_DIGITS, KEY_SPACE_SIZE, expected_value, split_keys
 from argosy.bench.workloads.spread import KeyLayout
+from argosy.cli.support.options import ByteSize
 from argosy.ranges.base.keys import MAX_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.messages import GetRoutes, GetTimestamps, RoutesResponse
 
@@ -33,6 +61,12 @@ CONCURRENCIES = (
     Concurrency(1, 1024),
     Concurrency(4, 1024),
 )
+# Each load of the suite is (operation, connections, in flight on each, ranges). The loads of one tuple are
+# reported together, because the ratio of puts to etcd's is much better for one range than for many.
+KvLoads = tuple[tuple[tuple[str, int, int, int], ...], ...]
+KV_LOADS: KvLoads = ((("put", 64, 1, 1), ("put", 64, 1, 100)), (("get", 64, 1, 1),))
+PIPELINED_LOADS: KvLoads = ((("put", 8, 32, 1), ("put", 128, 2, 100)),)
+FULL_LOADS: KvLoads = (*KV_LOADS, (("get", 64, 1, 100),), (("put", 1, 1, 1),), *PIPELINED_LOADS)
 
 MeasureFn = Callable[[float], RunResult]
 
@@ -223,6 +257,109 @@ def _run_at(loop: LoopFn, params: KvParams, concurrency: Concurrency) -> RunResu
     with loop(replace(params, connections=concurrency.connections, inflight=concurrency.inflight)) as measure:
         measure(params.seconds / 4)
         return measure(params.seconds)
+
+
+@click.command("kv", short_help="Measure puts, gets or the YCSB workloads A to F.")
+@nodes_option
+@click.option(
+    "--connections",
+    default=64,
+    type=click.IntRange(1, 4096),
+    help="Run this many clients with connections of their own.",
+)
+@click.option(
+    "--inflight", default=1, type=click.IntRange(1, 1024), help="Keep this many requests in flight per client."
+)
+@click.option("--ranges", default=1, type=click.IntRange(1, 1024), help="Spread the keys over this many ranges.")
+@click.option("--pinned", is_flag=True, help="Give each client the keys of one range, and not those of all.")
+@best_option
+@operation_options
+@click.option(
+    "--ycsb", "mixes", multiple=True, type=click.Choice("ABCDEF"), help="Run this YCSB workload. May be repeated."
+)
+@click.option(
+    "--keys",
+    type=click.Choice(["uniform", "zipfian", "latest"]),
+    help="Override the key distribution of the YCSB workload.",
+)
+@click.option(
+    "--records", default=10_000, type=click.IntRange(100, 10_000_000), help="Load this many YCSB records first."
+)
+@click.option("--value-bytes", default=1_000, type=ByteSize(100, 1 << 20), help="Use YCSB records of this size.")
+@click.option("--seconds", default=5.0, type=SECONDS_TYPE, help="Make each run this long.")
+@runs_option
+@click.option("--peer", type=click.Choice(["etcd"]), help="Alternate with etcd and print the ratios. Not for --ycsb.")
+@seed_option
+@json_option
+def kv_command(
+    as_json: bool, peer: str | None, operation: str, mixes: tuple[str, ...], keys: str | None, **shape: Any
+) -> None:
+    """Measure single puts or gets, or the YCSB workloads.
+
+    \b
+    A  50% reads, 50% updates (zipfian)
+    B  95% reads, 5% updates (zipfian)
+    C  reads only (zipfian)
+    D  95% reads of new records, 5% inserts (latest)
+    E  95% scans of up to 100 records, 5% inserts (zipfian)
+    F  50% reads, 50% read-modify-writes (zipfian)
+
+    Puts and gets come from a lightweight process that speaks the wire protocol. It picks keys uniformly and checks the
+    value of every get. YCSB uses the client library. It checks that every value read was written for its key and that
+    scans miss nothing, and it reads all records back at the end. Several workloads run in sequence on one cluster.
+    """
+    pinned = shape.pop("pinned")
+    best = shape.pop("best")
+    reject_ignored_options(("pinned",) if best else (), "with --best")
+    reject_ignored_options(
+        ("operation", "peer", "pinned", "best") if mixes else ("keys", "records", "value_bytes"),
+        "with --ycsb" if mixes else "without --ycsb",
+    )
+    if mixes:
+        from argosy.bench.scenarios import ycsb
+
+        run_and_print(as_json, lambda progress: ycsb.run(ycsb.YcsbParams(mixes, keys=keys or "", **shape), progress))
+        return
+    kv_options = {name: value for name, value in shape.items() if name not in ("records", "value_bytes")}
+    params = KvParams(operation=operation, all_ranges=not pinned, best=best, **kv_options)
+    run_and_print(as_json, lambda progress: run(params, peer, progress))
+
+
+def _run_section(groups: KvLoads, seed: int, progress: ProgressFn) -> RowBatches:
+    for loads in groups:
+        rows = []
+        for operation, connections, inflight, ranges in loads:
+            params = KvParams(3, connections, inflight, ranges, operation, RUN_SECONDS, RUNS, seed, all_ranges=True)
+            rows += run(params, available_baseline(), progress)
+        yield rows
+
+
+SECTION = Section(
+    "kv",
+    "Single reads and writes, compared with etcd",
+    (
+        "Three nodes hold one range, or 100, with three replicas each. Each put writes 100 bytes to one key and "
+        "returns when a majority has synced it to disk. Each get is linearizable, and its value is "
+        "verified. A three-member etcd cluster is measured in alternating runs, and each system is idle "
+        "while the other is measured. Both get the same keys: each range has 10,000, and each client draws from "
+        "all of them. The generators share the cores with the servers, so compare their CPU use too.",
+        "Puts to one range share log entries and messages. With 100 ranges, few concurrent puts meet in "
+        "one range. A large database is closer to the second case.",
+        "64 × 1 means 64 clients with one request in flight each.",
+    ),
+    ID_COLUMNS
+    | {"ranges": "ranges"}
+    | LOAD_COLUMNS
+    | THROUGHPUT_COLUMNS
+    | LATENCY_COLUMNS
+    | CPU_COLUMNS
+    | CLIENT_COLUMNS,
+    80.0,
+    partial(_run_section, KV_LOADS),
+    "beside",
+    full_run=partial(_run_section, FULL_LOADS),
+    baselines=("etcd",),
+)
 
 
 assert USER_SPACE + b"9" * KEY_DIGITS < MAX_KEY, "the benchmark's keys must lie within the key space"

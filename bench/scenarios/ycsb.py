@@ -4,8 +4,21 @@ import random
 import time
 from collections.abc import Generator
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
+from argosy.bench.command.section import (
+    CLIENT_COLUMNS,
+    CPU_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    THROUGHPUT_COLUMNS,
+    RowBatches,
+    Section,
+    single_row_batches,
+)
 from argosy.bench.harness import runner
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.results.console import ProgressFn
@@ -59,3 +72,28 @@ def _measure(
         progress(f"YCSB {name}: reading back all records")
     workload.check()
     return summary_row("argosy", f"ycsb-{name}", params.to_json(name), runs, mix=mix.description)
+
+
+def _run_section(seconds: float, seed: int, progress: ProgressFn) -> RowBatches:
+    yield from single_row_batches(run(YcsbParams(tuple("ABCDEF"), seconds=seconds, runs=RUNS, seed=seed), progress))
+
+
+SECTION = Section(
+    "ycsb",
+    "YCSB workloads A to F",
+    (
+        "The Yahoo! Cloud Serving Benchmark runs on three nodes with four ranges and 10,000 records of "
+        "1,000 bytes. One Python client uses 8 connections with 8 operations in flight on each. A: half "
+        "reads, half updates. B: 5% updates. C: reads only. D: reads of new records, 5% inserts. E: "
+        "scans of up to 100 records, 5% inserts. F: half reads, half read-modify-write transactions. "
+        "Records follow a zipfian distribution with YCSB's exponent of 0.99; in D, the newest record is "
+        "the most likely.",
+        "Every value read must have been written for its key, and scans must be sorted and complete. "
+        "All records are read back at the end. A scan in E returns 50 records on average.",
+    ),
+    ID_COLUMNS | {"mix": "mix"} | THROUGHPUT_COLUMNS | LATENCY_COLUMNS | CPU_COLUMNS | CLIENT_COLUMNS,
+    40.0,
+    partial(_run_section, RUN_SECONDS / 2),
+    "ycsb",
+    full_run=partial(_run_section, RUN_SECONDS),
+)

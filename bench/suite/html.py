@@ -11,14 +11,13 @@ from html import escape
 from pathlib import Path
 from typing import Any
 
+from argosy.bench.command.section import Section
 from argosy.bench.results.console import flatten_row, format_ranges
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.results.tables import format_cell
 from argosy.bench.scenarios.scaling.measurement import LIMITS
-from argosy.bench.scenarios.scaling.request_cost import BOTTLENECKS
-from argosy.bench.suite.plots.style import to_png
-from argosy.bench.suite.section import Section
-from argosy.bench.suite.sections import all_sections
+from argosy.bench.suite.sections import SECTIONS
+lazy from argosy.bench.plots.style import to_png
 
 REPORT_FILE = "report.html"
 OPENING_SECTION = "scaling"  # It comes before the summary, and its plot comes before its text.
@@ -69,7 +68,7 @@ GLOSSARY = (
 
 def write_report(directory: Path, rows: Sequence[ResultRow], sections: Sequence[Section] | None = None) -> Path:
     """Write the report and its plots into `directory`, and return its path. `sections` default to the suite's."""
-    sections = [each for each in sections or all_sections() if any(row.get("part") == each.name for row in rows)]
+    sections = [each for each in sections or SECTIONS if any(row.get("part") == each.name for row in rows)]
     images = {}
     for section in sections:
         figure = section.draw(_section_rows(section, rows))
@@ -127,9 +126,8 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
     """Render the ratios of all sections with their spread."""
     cells: list[list[Any]] = []
     for section in sections:
-        for row in _section_rows(section, rows):
-            name = "per_cpu_second" if "per_cpu_second" in row else "per_second"
-            if "ratio" not in row or name not in row:
+        for row in _section_rows(section, rows) if section.in_summary else ():
+            if "ratio" not in row or "per_second" not in row:
                 continue
             shape = row.get("shape", {})
             load = ""
@@ -137,15 +135,12 @@ def _render_summary(sections: Sequence[Section], rows: Sequence[ResultRow]) -> s
                 load = f", {shape['connections']} × {shape['inflight']}, {format_ranges(shape['ranges'])}"
             if isolation := row.get("isolation") or shape.get("isolation"):
                 load = f", {isolation}"
-            metric_label = "throughput" if name == "per_second" else "requests per CPU second"
-            spread = f"{row.get(f'{name}_min', '')} to {row.get(f'{name}_max', '')}"
+            spread = f"{row.get('per_second_min', '')} to {row.get('per_second_max', '')}"
             cpu = row.get("cpu_us_per_request_all", "")
-            cells.append(
-                [section.title, f"{row['operation']}{load}", row["ratio"], metric_label, row[name], spread, cpu]
-            )
+            cells.append([section.title, f"{row['operation']}{load}", row["ratio"], row["per_second"], spread, cpu])
     summary = "<h2>Summary</h2>"
     if cells:
-        headings = ("section", "operation", "ratio", "metric", "median", "min to max", "CPU per request")
+        headings = ("section", "operation", "ratio", "throughput, median", "min to max", "CPU per request")
         summary += _table(headings, cells)
     return summary
 
@@ -159,8 +154,8 @@ def _render_section(section: Section, rows: Sequence[ResultRow], image: bytes | 
         text = base64.b64encode(image).decode("ascii")
         position = 1 if section.name == OPENING_SECTION else len(pieces)
         pieces.insert(position, f'<p><img alt="{escape(section.title)}" src="data:image/png;base64,{text}" /></p>')
-    limits = sorted({row["limit"] for row in section_rows if "limit" in row})
-    pieces += [_paragraph(f"Bottleneck “{each}”: {(BOTTLENECKS | LIMITS)[each]}.") for each in limits]
+    limits = sorted(LIMITS.keys() & {row.get("limit") for row in section_rows})
+    pieces += [_paragraph(f"Bottleneck “{each}”: {LIMITS[each]}.") for each in limits]
     if section_rows:
         pieces.append(_results_table(section, section_rows))
     return "\n".join(pieces)

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Sequence
 
+from argosy.bench.command.section import RowBatches, Section
 from argosy.bench.results.console import ProgressFn, flatten_row
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.results.tables import heading_of
 from argosy.bench.scenarios.scaling.summary import conclusion
-from argosy.bench.suite.section import RowBatches, Section
-from argosy.bench.suite.sections import all_sections
+from argosy.bench.suite.sections import SECTIONS
 
 SECTION_BY_COMMAND = {"simulated-scale": "simulated", "tpch": "analytics"}  # The others have their section's name.
 
@@ -29,7 +29,7 @@ def sections_of(rows: Sequence[ResultRow]) -> list[Section]:
 
     The suite's texts are left out, because they describe its own parameters.
     """
-    plots = {each.name: each.plot for each in all_sections()}
+    plots = {each.name: each.plot for each in SECTIONS}
     sections = []
     for name in dict.fromkeys(row["part"] for row in rows if "part" in row):
         own_rows = [row for row in rows if row.get("part") == name]

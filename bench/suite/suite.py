@@ -11,12 +11,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from argosy.bench.command.section import Section
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow
 from argosy.bench.suite import html
-from argosy.bench.suite.section import Section
-from argosy.bench.suite.sections import all_sections
+from argosy.bench.suite.sections import SECTIONS
 from argosy.testing.checkers.history import Violation
 
 RESULTS_FILE = "results.json"
@@ -91,5 +91,5 @@ def _format_errors(errors: BaseExceptionGroup[Any]) -> str:
 
 def select_sections(names: Collection[str], full: bool = False) -> list[Section]:
     """Return the named sections in suite order. Without names, return the main sections, or all of them if `full`."""
-    selected = [each for each in all_sections() if (each.name in names if names else full or not each.full_only)]
+    selected = [each for each in SECTIONS if (each.name in names if names else full or not each.full_only)]
     return [replace(each, run=each.full_run) if full and each.full_run else each for each in selected]

@@ -1,5 +1,8 @@
 """Tests that the bench rejects options that it would otherwise ignore or hang on."""
 
+import subprocess
+import sys
+
 import pytest
 from click.testing import CliRunner
 
@@ -21,16 +24,14 @@ def forbid_cluster(monkeypatch):
     "words",
     [
         ("kv", "--seconds", "nan"),
-        ("idle", "--seconds", "0"),
-        ("events", "--calm", "nan"),
-        ("check", "--seconds", "0"),
-        ("check", "--operations", "-5"),
+        ("etcd", "--seconds", "0"),
+        ("features", "--size", "9"),
         ("bank", "--clients", "4", "--connections", "8"),
         ("bank", "--clients", "64", "--connections", "10"),
         ("bank", "--accounts", "10", "--best"),
         ("bank", "--peer", "reads"),
         ("bank", "--hot", "--best"),
-        ("scale", "--nodes", "³"),
+        ("scaling", "--nodes", "³"),
         ("kv", "--ycsb", "A", "--read"),
         ("kv", "--ycsb", "A", "--peer", "etcd"),
         ("kv", "--keys", "latest"),
@@ -50,6 +51,13 @@ def test_invalid_or_ineffective_options_are_usage_errors(forbid_cluster, words):
     assert run_cli(*words)[0] == 2
 
 
+@pytest.mark.parametrize("command", sorted(main.commands))
+def test_every_command_has_help(command):
+    result = CliRunner().invoke(main, [command, "--help"])
+    assert result.exit_code == 0
+    assert len(result.output.splitlines()) > 3
+
+
 def test_unusable_paths_are_one_line_errors(monkeypatch, tmp_path):
     binary_file, row = tmp_path / "bytes", tmp_path / "row.json"
     binary_file.write_bytes(b"\x92")
@@ -65,4 +73,11 @@ def test_unusable_paths_are_one_line_errors(monkeypatch, tmp_path):
         "`argosy bench suite`"
     )
     monkeypatch.setenv("ARGOSY_BENCH_DIR", str(tmp_path / "none"))
-    assert run_cli("check") == (1, f"Error: ARGOSY_BENCH_DIR is not a directory: {tmp_path}/none")
+    assert run_cli("failover") == (1, f"Error: ARGOSY_BENCH_DIR is not a directory: {tmp_path}/none")
+
+
+def test_help_needs_no_extra():
+    extras = ("sqlglot", "pgparse", "psycopg", "matplotlib", "diskcache", "sqlalchemy", "h2", "google")
+    code = f"import sys; sys.modules |= dict.fromkeys({extras}); from argosy.bench.cli import main; main(['--help'])"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert "tpch" in result.stdout, result.stderr

@@ -5,13 +5,11 @@ import subprocess
 import sys
 from types import SimpleNamespace
 
-import pytest
-
 from argosy.bench.harness.processes import child_pids, cpu_seconds, resident_bytes
 from argosy.bench.harness.wire.wire_client import RequestTemplate
 from argosy.bench.results import console
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
-from argosy.bench.scenarios.local import policy
+from argosy.bench.scenarios.embedded import rate_row
 from argosy.node.base.codec import encode
 from argosy.node.protocol.messages import NotLeader
 from argosy.ranges.base.keys import USER_SPACE
@@ -79,6 +77,15 @@ def test_alternating_runs_are_divided_pairwise():
     assert (row["per_second"], row["per_second_min"], row["per_second_max"]) == (1.0, 1.0, 4.0)
 
 
+def test_small_rates_and_ratios_keep_significant_digits():
+    ours = rate_row("argosy", "sql-aggregate", {}, [1.984, 2.5, 1.5])
+    theirs = rate_row("sqlite3", "sql-aggregate", {}, [86.1, 120.4, 87.0])
+    assert (ours["per_second"], ours["per_second_min"], ours["per_second_max"]) == (1.98, 1.5, 2.5)
+    assert (theirs["per_second"], theirs["us"]) == (87.0, 11494.3)
+    assert ratio_row(ours, theirs)["per_second"] == 0.021
+    assert ratio_row(theirs, ours)["per_second"] == 48.0
+
+
 def test_cpu_time_includes_child_processes():
     code = "import subprocess, sys; subprocess.run([sys.executable, '-c', 'input()'])"
     with subprocess.Popen([sys.executable, "-c", code], stdin=subprocess.PIPE) as process:
@@ -88,15 +95,6 @@ def test_cpu_time_includes_child_processes():
         process.communicate(b"\n")
     assert cpu_seconds(os.getpid()) > 0
     assert resident_bytes(os.getpid()) > 1 << 20
-
-
-@pytest.mark.parametrize("mixed", [False, True])
-def test_scheduler_converges_and_empties_a_dead_node(mixed: bool):
-    before, after = policy.run(12, 300, mixed)
-    assert (before["ranges"], after["nodes"]) == (300, 12)
-    assert after["moves"] >= after["rounds"] // 10 > 0
-    least, most = after["replicas_per_node"]
-    assert 300 * 3 // 11 - 10 < least <= most < 300 * 3 // 11 + 10
 
 
 def test_piped_progress_prints_one_line_per_second(monkeypatch, capsys):

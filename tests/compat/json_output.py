@@ -23,23 +23,14 @@ UNSTABLE = (".versions.commit", ".versions.etcd", ".failed[]", ".errors[]")
 
 SHORT = "--seconds 0.3 --runs 1"
 BENCH_QUICK = {
-    "simulator": "simulator --seconds 1 --runs 1",
-    "policy": "policy --nodes 6 --ranges 10",
     "embedded": "embedded --seconds 0.01 --runs 1",
     "kv": f"kv --nodes 1 --connections 1 {SHORT}",
     "ycsb": f"kv --ycsb C --records 100 --nodes 1 --connections 1 {SHORT}",
-    "check": "check --workload counters --nodes 1 --clients 1 --operations 5",
 }
 # Each of these takes many seconds at its smallest size. `python -m tests.compat check-bench` runs them.
 BENCH_SLOW = {
-    "sql": "sql --seconds 0.01 --runs 1",
     "bank": f"bank --nodes 2 --clients 1 --accounts 10 {SHORT}",
-    "scale": "scale --nodes 1,2 --connections 1 --inflight 1 --ranges 1 --seconds 1 --runs 1",
-    "events": "events --per-second 50 --calm 2 --slow-disk-seconds 0",
-    "idle": "idle --ranges 10 --seconds 0.1",
     "failover": "failover --trials 1",
-    "endurance": "endurance --minutes 0.2 --keys 128 --clients 1 --output {folder}/endurance",
-    "large": "large --mib 1 --value-bytes 1000 --seconds 1",
 }
 
 
@@ -135,7 +126,7 @@ def _recovery_files(folder: Path, data: Path) -> dict[str, Any]:
 
 def describe_bench(name: str, folder: Path) -> Contract:
     """Run one benchmark at its smallest size. The results of "embedded" also go through `bench compare`."""
-    output = _bench(*[each.format(folder=folder) for each in (BENCH_QUICK | BENCH_SLOW)[name].split()])
+    output = _bench(*(BENCH_QUICK | BENCH_SLOW)[name].split())
     contract: Contract = {}
     for line in output.splitlines():
         for path, types in _row_keys(name, json.loads(line)):

@@ -2,7 +2,6 @@
 
 import ast
 import re
-from itertools import product
 from pathlib import Path
 
 import click
@@ -11,15 +10,6 @@ import pytest
 from argosy import bench
 from tests.compat import json_output, message_formats, public_api
 from tests.compat.contract import load, violations
-
-# The source joins these keys from two parts.
-JOINED_KEYS = {
-    "endurance": list(product(("update", "queue", "scan"), ("_per_second", "_p99_ms"))),
-    "large": [
-        *product(("later_",), ("per_second", "cpu_us_per_request", "p99_ms")),
-        *product(("rare", "rare_and_common"), ("_ms", "_ratio")),
-    ],
-}
 
 
 def test_public_names_and_flags() -> None:
@@ -35,7 +25,7 @@ def test_json_keys_of_the_command_line(tmp_path: Path) -> None:
     assert violations(load("cli_json"), json_output.describe_cli(tmp_path)) == []
 
 
-@pytest.mark.sampled(every=6)
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", json_output.BENCH_QUICK)
 def test_json_keys_of_a_benchmark(tmp_path: Path, name: str) -> None:
     recorded = json_output.entries_of(load("bench_json"), name)
@@ -57,11 +47,9 @@ def words_in_bench() -> set[str]:
 @pytest.mark.parametrize("name", json_output.BENCH_SLOW)
 def test_json_keys_of_a_slow_benchmark_are_spelled_in_the_source(name: str, words_in_bench: set[str]) -> None:
     """Catches a renamed key without a run. `python -m tests.compat check-bench` checks the real output."""
-    spelled = set(words_in_bench)
-    spelled |= {"".join(parts) for parts in JOINED_KEYS.get(name, ()) if spelled.issuperset(parts)}
     keys = {key for path in json_output.entries_of(load("bench_json"), name) for key in re.findall(r"\.(\w+)", path)}
     assert keys
-    assert keys - spelled == set()
+    assert keys - words_in_bench == set()
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,8 @@ from itertools import groupby
 from pathlib import Path
 from statistics import geometric_mean, median
 
+from argosy.bench.plots.scaling import plot_throughput
 from argosy.bench.results.compare import read_results
-from argosy.bench.suite.plots.scaling import plot_throughput
 from argosy.bench.suite.suite import RESULTS_FILE
 from tests.release.journal import REPORTS, Journal
 from tests.release.steps import measurements

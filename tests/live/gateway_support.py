@@ -2,19 +2,34 @@
 
 import re
 from contextlib import closing
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPException
 
 from click.testing import CliRunner
 from prometheus_client.parser import text_string_to_metric_families
 
-from argosy.bench.harness.cluster import START_SECONDS_MAX, wait_for
-from argosy.bench.scenarios.metrics import MonitoredCluster
+from argosy.bench.harness.cluster import START_SECONDS_MAX, GatewayCluster, wait_for
 from argosy.cli import main
 
 HOSTILE = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
 
 
-class Cluster(MonitoredCluster):
+class Cluster(GatewayCluster):
+    """A cluster that serves its metrics."""
+
+    listen_option = "--http"
+
+    def scrape(self) -> bool:
+        """Fetch every node's metrics, and return whether all nodes have answered."""
+        for port in self.ports.values():
+            with closing(HTTPConnection("127.0.0.1", port, timeout=START_SECONDS_MAX)) as connection:
+                try:
+                    connection.request("GET", "/metrics")
+                    if b"\nargosy_node_up 1" not in connection.getresponse().read():
+                        return False
+                except OSError, HTTPException:
+                    return False
+        return True
+
     def _spawn(self, slot, extra_args):
         return super()._spawn(slot, [*extra_args, f"--label=note={HOSTILE}"])
 

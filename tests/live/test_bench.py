@@ -12,8 +12,8 @@ import pytest
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.bench.harness.processes import child_pids
 from argosy.bench.results import console
+from argosy.bench.scenarios import etcd as etcd_api
 from argosy.bench.scenarios import kv, ycsb
-from argosy.bench.scenarios.coordination import etcd_api
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.runtime.remote import admin_client
 
@@ -72,7 +72,7 @@ def test_ctrl_c_writes_partial_report_and_stops_nodes(tmp_path):
         "--only",
         "ycsb",
         "--only",
-        "idle",
+        "failover",
         "--output",
         str(tmp_path),
     ]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.bench.scenarios.resilience.check import CheckParams, run
+from tests.perf.check import CheckParams, run
 
 OPERATIONS = 150
 

@@ -1,4 +1,4 @@
-"""Overload on a real node: a burst of large reads, and the overload benchmark."""
+"""Overload on a real node: a burst of large reads."""
 
 import re
 from pathlib import Path
@@ -8,7 +8,6 @@ import trio
 
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster
-from argosy.bench.scenarios.resilience import overload
 
 GETS = 300
 VALUE = bytes(1 << 20)
@@ -34,13 +33,3 @@ def test_burst_of_large_reads_uses_bounded_memory(tmp_path):
         assert trio.run(burst, cluster.address()) == [len(VALUE)] * GETS
         peak = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{cluster.processes[0].pid}/status").read_text())
     assert int(peak[1]) << 10 < GETS * len(VALUE) * 2 // 3
-
-
-@pytest.mark.long
-def test_benchmark_reports_goodput_at_each_load_multiple():
-    rows = overload.run(1, "put", 0.3, 1, lambda text: None)
-    assert [row["shape"]["multiple"] for row in rows] == list(overload.MULTIPLES)
-    for row in rows:
-        assert row["per_second"] <= row["offered_per_second"]
-        assert 0 <= row["share_of_peak"] <= 1
-    assert any(row["per_second"] for row in rows)

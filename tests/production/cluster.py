@@ -18,10 +18,10 @@ import psycopg
 from argosy.bench.harness.admin import ClusterAdmin
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.launcher import Launcher, LoggedProcess
-from argosy.bench.harness.release import Release
 from argosy.node.base.child_process import child_environment
 from tests.production.checklist import ADMIN, APPLICATION, Checklist
 from tests.production.monitor import Monitor, RunFailed
+from tests.production.release import Release
 from tests.sharding.background import keep_sharded
 
 THIS_TREE = Release("this tree", sys.executable, child_environment())

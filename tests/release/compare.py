@@ -16,10 +16,10 @@ from pathlib import Path
 import click
 
 from argosy.bench.harness.compiled_build import INTERPRETED_ENV_VAR
-from argosy.bench.harness.release import Release, releases
 from argosy.bench.results.intervals import ratio_interval
 from argosy.bench.results.statistics import row_key
 from argosy.cli.support import options
+from tests.production.release import Release, this_release
 from tests.release.steps import HEADLINE_BENCHMARKS, LAST_RELEASE
 from tests.upgrade.releases import ROOT, install
 
@@ -118,7 +118,7 @@ def report(operation: str, new: Runs, old: Runs, judges_rates: bool) -> bool:
 @click.argument("benchmarks", nargs=-1)
 def main(alternate: bool, runs: int, benchmarks: tuple[str, ...]) -> None:
     """Print the ratios of BENCHMARKS, such as "bank --seconds 2". The exit code is 1 if one is worse by a tenth."""
-    (new,) = releases(baseline=None)
+    new = this_release()
     old = install(LAST_RELEASE, Path(sys.prefix) / "benchmarked-releases", extras="bench,etcd")
     replace_benchmarks(old)
     is_slower = False

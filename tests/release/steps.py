@@ -146,7 +146,7 @@ def _longest_checks() -> list[Step]:
         Step("test-compiled-short", "make ci-compiled"),
         Step("coverage", coverage, programs=TEST_PROGRAMS),
         # With the default retention period of a node, garbage would grow for more than half of the run.
-        Step("endurance", f'{PLAIN_BENCH} endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
+        Step("endurance", 'python -m tests.perf endurance --minutes 120 --retention-seconds 300 --output "$OUTPUT"'),
     ]
 
 

@@ -6,7 +6,7 @@ import sys
 import click
 import pytest
 
-from argosy.bench.harness.release import Release, releases
+from tests.production.release import Release, this_release
 from tests.release.compare import CPU_TIME, RATE, Benchmark, report, run_both
 from tests.upgrade.releases import ROOT
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.linux
 
 @pytest.fixture
 def both():
-    (release,) = releases(baseline=None)
+    release = this_release()
     return release, release
 
 

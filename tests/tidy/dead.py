@@ -48,7 +48,6 @@ OUTSIDE = {
     "INTERSECT_BINDS_*": "sqlglot's parser reads it",
     "include_trailing_comments": "sqlglot's parser passes it",
     **dict.fromkeys(("_selector", "_clock_resolution", "_process_events", "_write_to_self"), "asyncio's loop uses it"),
-    **dict.fromkeys(("client_calls", "node_calls"), "`argosy bench cost` prints all fields by name"),
     "__signature__": "`inspect.signature` reads it",
     "connection_made": "asyncio calls it",
     "create_module": "the import system calls it",

@@ -18,8 +18,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/log/store.py",
         "node/storage/state/format.py",
         "node/storage/state/writer_process.py",
-        "bench/scenarios/local/embedded.py",
-        "bench/scenarios/local/space.py",
+        "bench/scenarios/embedded.py",
     ),
     "cbor2": ("node/base/codec.py",),
     "compression": ("node/base/compression.py",),
@@ -76,11 +75,11 @@ OWNERS: dict[str, tuple[str, ...]] = {
     "alembic": ("argosy/sqlalchemy/migrations.py",),
     "diskcache": ("bench/scenarios/features/objects.py",),
     "airportsdata": ("bench/*",),
-    "psycopg": ("bench/harness/*", "bench/scenarios/neighbours/*"),
+    "psycopg": ("bench/harness/*",),
     "mypy_extensions": ("node/*", "ranges/*", "txn/*", "argosy/gateway/*"),
     "setuptools": ("argosy/building/*",),
     "mypyc": ("argosy/building/*",),
-    "matplotlib": ("bench/suite/plots/*", "bench/suite/section.py"),
+    "matplotlib": ("bench/plots/*", "bench/command/section.py"),
     "pytest": ("argosy/plugin.py",),
     # sockets
     "socket": (
@@ -98,7 +97,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "bench/*",
     ),
     "select": (
-        "bench/scenarios/neighbours/*",
         "node/transport/readiness.py",
         "node/storage/state/writer_client.py",
         "bench/harness/wire/*_generator.py",
@@ -152,7 +150,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/backup/restore.py",
         "argosy/runtime/aio/asyncio.py",
         "argosy/testing/asyncio_loop.py",
-        "bench/scenarios/sql_bulk.py",
     ),
     "asyncio": ("node/drivers/asyncio.py", "argosy/runtime/aio/asyncio.py", "argosy/testing/asyncio_*.py", "bench/*"),
     "subprocess": (
@@ -201,7 +198,7 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "argosy/backup/*",
         "argosy/cli/backup.py",
         "argosy/runtime/offline/restore.py",
-        "bench/scenarios/local/tpch/*",
+        "bench/scenarios/tpch/*",
         "node/base/clock.py",
         "sql_lite_frontend/base/*",
         "sql_lite_frontend/functions/*",
@@ -232,7 +229,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
     ),
     "secrets": (),
     "uuid": (  # only the type; none of these modules calls its generators that use a clock or randomness
-        "bench/scenarios/local/space.py",
         "argosy/api/mapping/keys.py",
         "argosy/api/mapping/typed.py",
         "sql_lite_frontend/storage/key_spans.py",

@@ -16,7 +16,13 @@ SAMPLE_TEXT = "tests/sql/postgres/text_search/"  # PostgreSQL's answers for this
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 SLEEPERS = ("time.sleep", "trio.sleep", "asyncio.sleep")
 # real processes; simulated time
-MAY_SLEEP = ("tests/live/", "tests/chaos/", "tests/argosy/testing/test_async", "tests/examples/test_order_service.py")
+MAY_SLEEP = (
+    "tests/live/",
+    "tests/perf/",
+    "tests/chaos/",
+    "tests/argosy/testing/test_async",
+    "tests/examples/test_order_service.py",
+)
 MAY_SLEEP += ("tests/compat/dataset18.py",)  # Only the recording of a fixture waits, for keys in a closed directory.
 
 

@@ -8,11 +8,11 @@ import secrets
 from collections.abc import Callable
 
 import argosy
-from argosy.bench.harness.release import Release
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.txn.protocol.ticket import Ticket
 from tests.production.checklist import APPLICATION
 from tests.production.cluster import ProductionCluster
+from tests.production.release import Release
 from tests.upgrade.releases import command_names, highest_version
 
 EXEMPT = {

@@ -10,13 +10,13 @@ from types import ModuleType
 
 import argosy
 from argosy.bench.harness.launcher import LoggedProcess
-from argosy.bench.harness.release import Release
 from tests.chaos import client as chaos
 from tests.chaos import history
 from tests.chaos.history import HistoryReader, Record
 from tests.production.checklist import APPLICATION
 from tests.production.cluster import ProductionCluster
 from tests.production.monitor import RunFailed
+from tests.production.release import Release
 from tests.upgrade.clients import gateways, native
 from tests.upgrade.clients.probes import CREATE_LISTS
 

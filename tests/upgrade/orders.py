@@ -2,8 +2,8 @@
 
 import time
 
-from argosy.bench.harness.release import Release
 from tests.production.cluster import THIS_TREE, ProductionCluster
+from tests.production.release import Release
 from tests.sharding.sharder import Sharder
 from tests.upgrade.commands import run_every_command, run_on_mixed_nodes
 from tests.upgrade.load import Load

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from argosy.bench.harness.release import Release
 from argosy.node.base.child_process import without_start_variables
+from tests.production.release import Release
 
 ROOT = Path(__file__).resolve().parents[2]
 EXTRAS = "http,etcd,postgres"

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.processes import child_pids
-from argosy.bench.harness.release import Release
 from argosy.bench.results.errors import BenchFailed
+from tests.production.release import Release
 
 SITE = Path(__file__).with_name("site")
 ANSWER_SECONDS_MAX = 10.0

@@ -1,7 +1,6 @@
 """A generator of puts or gets that speaks the wire protocol with pre-encoded requests, and verifies every reply.
 
-The client library needs about as much CPU for a get as a node does. It would not fit beside nine nodes, and cannot
-offer ten times what a cluster sustains.
+The client library needs about as much CPU for a get as a node does. It would not fit beside nine nodes.
 """
 
 import os
@@ -10,7 +9,6 @@ import select
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
 from functools import lru_cache, partial
 from itertools import cycle, islice
 
@@ -29,17 +27,6 @@ from argosy.node.base.codec import decode, encode
 
 DRAIN_SECONDS_MAX = 15.0
 CACHED_KEYS = 1 << 16
-BATCH_SECONDS = 0.01  # The requests of an open loop that became due in this time leave together.
-BATCH_MAX = 20_000  # An open loop that has fallen behind catches up in parts, and reads replies in between.
-UNSENT_BYTES_MAX = 1 << 20  # A connection with more unsent bytes skips its requests, and they count as not offered.
-
-
-@dataclass(slots=True)
-class OpenLoopResult:
-    """The counts of one run. `latencies` are the seconds of the requests that succeeded within the deadline."""
-
-    offered: int = 0
-    latencies: list[float] = field(default_factory=list)
 
 
 class LoadGenerator(ClosedLoop):
@@ -110,31 +97,6 @@ class LoadGenerator(ClosedLoop):
                         submit(connection, len(replies), now)
             if self.stopped and time.perf_counter() > running_at + DRAIN_SECONDS_MAX:
                 raise BenchFailed(f"{len(sent_at)} requests received no reply")
-
-    def run_open(self, rate: float, seconds: float, deadline: float) -> OpenLoopResult:
-        """Offer `rate` requests per second for `seconds`, and wait `deadline` seconds for the last replies.
-
-        There is no send window and no retry, so the nodes face the whole rate. Request n is due after n / `rate`
-        seconds. Its latency counts from then, and so includes any time that it spent waiting to be sent.
-        """
-        result, count = OpenLoopResult(), len(self._connections)
-        started, sent, send_at = time.perf_counter(), 0, 0.0
-        while (elapsed := time.perf_counter() - started) < seconds + deadline:
-            if send_at <= elapsed < seconds:
-                due = min(int(elapsed * rate), sent + BATCH_MAX)
-                for index, connection in enumerate(self._connections.values()):
-                    request_ids = range(sent + (index - sent) % count, due, count)
-                    if request_ids and len(connection.unsent) <= UNSENT_BYTES_MAX:
-                        self._send(connection, request_ids)
-                        result.offered += len(request_ids)
-                sent, send_at = due, elapsed + BATCH_SECONDS
-            for connection in self._readable(BATCH_SECONDS / 2):
-                replies, elapsed = connection.read_replies(include_returned=False), time.perf_counter() - started
-                for request_id, body in replies:
-                    if body != OVERLOADED_BODY and self._succeeded(connection.route, request_id, body):
-                        result.latencies.append(elapsed - request_id / rate)
-        result.latencies = [each for each in result.latencies if each <= deadline]
-        return result
 
     def _readable(self, timeout: float) -> Iterator[WireConnection]:
         """Wait for the connections, send what they have left, and yield those that are readable or broken."""

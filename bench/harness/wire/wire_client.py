@@ -143,10 +143,10 @@ class WireConnection:
         except BlockingIOError:
             pass
 
-    def read_replies(self, include_returned: bool = True) -> list[tuple[int, bytes]]:
+    def read_replies(self) -> list[tuple[int, bytes]]:
         """Return the received (request id, body) pairs.
 
-        Requests that an overloaded node sent back get `OVERLOADED_BODY`, or are skipped without `include_returned`.
+        Requests that an overloaded node sent back get `OVERLOADED_BODY`.
         """
         try:
             frames = self._decoder.feed(self._receive())
@@ -156,7 +156,7 @@ class WireConnection:
         for kind, rows in frames:
             if kind == REPLIES:
                 replies += rows
-            elif kind == FrameKind.RETURNED and include_returned:
+            elif kind == FrameKind.RETURNED:
                 replies += [(row[0], OVERLOADED_BODY) for row in decode_payload(REQUESTS, rows)]
         return replies
 

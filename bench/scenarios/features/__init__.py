@@ -6,5 +6,5 @@
 - `sql`: statements through DB-API, SQLAlchemy and the PostgreSQL port, beside SQLite and PostgreSQL.
 - `programs`: short programs, commands and the shell, beside SQLite's.
 - `remote`: keys through a client and the etcd port, beside etcd.
-- `run`: the rounds, the ranking and its table.
+- `run`: the command, the rounds, the ranking and its table.
 """

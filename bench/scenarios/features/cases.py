@@ -11,6 +11,8 @@ from pathlib import Path
 
 from argosy.bench.harness.processes import child_pids, cpu_seconds
 
+SIZE_MAX = 10**6
+
 
 @dataclass(frozen=True, slots=True)
 class Server:

@@ -13,8 +13,8 @@ import trio
 
 import argosy
 from argosy.bench.harness.launcher import Launcher
+from argosy.bench.scenarios.embedded import connect_sqlite
 from argosy.bench.scenarios.features.cases import Case, Interface, Trial
-from argosy.bench.scenarios.local.sql import connect_sqlite
 from argosy.bench.workloads.keys import expected_value, numeric_key
 from argosy.node.base.child_process import child_environment
 

@@ -5,17 +5,31 @@ import os
 import tempfile
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import count, groupby
 from pathlib import Path
 from statistics import geometric_mean, median
 
+import click
+
+from argosy.bench.command.options import (
+    json_option,
+    runs_option,
+)
+from argosy.bench.command.output import run_and_print
+from argosy.bench.command.section import (
+    ID_COLUMNS,
+    RUNS,
+    RowBatches,
+    Section,
+)
 from argosy.bench.results.console import ProgressFn, print_notice
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import ResultRow, ratio_row
 from argosy.bench.results.tables import plain_table
+from argosy.bench.scenarios.embedded import rate_row
 from argosy.bench.scenarios.features import keys, objects, programs, remote, sql
-from argosy.bench.scenarios.features.cases import Case, Interface, Server, Trial
-from argosy.bench.scenarios.local.embedded import rate_row
+from argosy.bench.scenarios.features.cases import SIZE_MAX, Case, Interface, Server, Trial
 
 INTERFACES = (*keys.INTERFACES, *objects.INTERFACES, *sql.INTERFACES, *programs.INTERFACES, *remote.INTERFACES)
 LARGE_FACTOR = 10
@@ -23,11 +37,15 @@ CPU = "cpu_us_per_request_all"
 _round_numbers = count(1)
 
 
-def select(only: Sequence[str]) -> list[Interface]:
-    """Return the interfaces with the cases whose full names contain any of the texts. No text selects all."""
+def select(only: Sequence[str], size: int | None = None) -> list[Interface]:
+    """Return the interfaces with the cases whose full names contain any of the texts. No text selects all.
+
+    `size` replaces the size of each large input.
+    """
     selected = []
     for interface in INTERFACES:
         named = [replace(case, name=f"{interface.name}-{case.name}") for case in interface.cases]
+        named = [replace(case, size=size // LARGE_FACTOR) for case in named] if size else named
         if cases := [case for case in named if not only or any(text in case.name for text in only)]:
             selected.append(replace(interface, cases=cases))
     return selected
@@ -99,3 +117,59 @@ def feature_tables(rows: Sequence[ResultRow], width: int) -> Iterator[object]:
         lines.append((name, theirs["peer"], *times, f"{ratio[CPU]:.1f}", f"{small[CPU]:.1f}"))
     yield plain_table(("case", "peer", "Argosy µs", "peer µs", "ratio", "small"), lines)
     yield f"Over {mean['shape']['cases']} cases, the geometric mean of the ratios is {mean[CPU]:.1f}."
+
+
+@click.command("features", short_help="Compare each feature with its peer, the worst first.")
+@click.option("--only", multiple=True, metavar="TEXT", help="Run only cases whose names contain this. May be repeated.")
+@click.option(
+    "--size",
+    type=click.IntRange(100, SIZE_MAX),
+    help="Give each case's large input this many rows or operations.  [default: 20 to 10,000, by case]",
+)
+@runs_option
+@json_option
+def features_command(only: tuple[str, ...], size: int | None, runs: int, as_json: bool) -> None:
+    """Compare the CPU time of each feature with that of its natural peer, on a small and a large input.
+
+    The peers are SQLite, diskcache, PostgreSQL and etcd. A case is skipped if its peer is not installed. All cases
+    together take about six minutes on two cores.
+
+    A case's name starts with its interface: keys, asyncio, trio, shared, objects, dbapi, orm, postgres, program, shell,
+    client or etcd.
+
+    The table gives the CPU time for each row, operation or program of the large input, and Argosy's ratio to the peer.
+    `small` is that ratio on the small input. A higher value points to a fixed cost, and a lower one to a cost that
+    grows too fast. The small input is a tenth of the large one.
+
+    \b
+    Examples:
+      argosy bench features --only dbapi-
+      argosy bench features --only postgres-copy --only create-index --size 300000
+    """
+    for text in only:
+        if not select([text]):
+            raise click.UsageError(f"no case has {text!r} in its name; try an interface, such as keys or dbapi")
+    run_and_print(as_json, lambda progress: run(select(only, size), runs, progress), feature_tables)
+
+
+def _run_section(only: Sequence[str], seed: int, progress: ProgressFn) -> RowBatches:
+    for interface in select(only):
+        if not interface.missing():
+            yield list(run([interface], RUNS, progress))[:-1]  # The last row is the mean of this interface alone.
+
+
+SECTION = Section(
+    "features",
+    "Single features, compared with their peers",
+    (
+        "Argosy and a peer take turns at the same work on new data, first on a small input and then on one that is ten "
+        "times as large. Both sync every commit, and must give the same result. A short run measures embedded SQL "
+        "beside SQLite. The option --full adds every other interface whose peer is installed.",
+    ),
+    ID_COLUMNS | {"size": "rows or operations", "per_second": "per second, median", CPU: "CPU µs for each"},
+    60.0,
+    partial(_run_section, ("dbapi-",)),
+    in_summary=False,
+    full_run=partial(_run_section, ()),
+    unmet_requirement=sql.missing_sql,
+)

@@ -5,18 +5,19 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
+from itertools import batched
 from random import Random
 from typing import Any, Literal
 
 lazy import sqlalchemy
 lazy from sqlalchemy import orm
 
-from argosy import dbapi
 from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, connect, unmet_requirement
+from argosy.bench.scenarios.embedded import connect_argosy, connect_sqlite
 from argosy.bench.scenarios.features.cases import Case, Interface, Server, Trial, missing_module
 from argosy.bench.scenarios.features.keys import EVENT_LOOPS
-from argosy.bench.scenarios.local.sql import connect_argosy, connect_sqlite
 from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
+lazy from argosy import dbapi
 
 Row = tuple[int, int, str, float]
 COLUMNS = ("id", "grp", "name", "amount")
@@ -26,6 +27,7 @@ UPSERT = f"{INSERT} ON CONFLICT (id) DO UPDATE SET amount = excluded.amount + 1"
 UPDATE = "UPDATE t SET amount = amount + 1 WHERE id = ?"
 SELECT = "SELECT * FROM t WHERE id = ?"
 ALL_ROWS = "SELECT * FROM t ORDER BY id"
+LOAD_BATCH_ROWS = 10_000
 missing_sql = partial(missing_module, "sqlglot", "sql")
 
 
@@ -64,6 +66,11 @@ STATEMENTS = (
     Statement("group-by", 1000, "SELECT grp, count(*), sum(amount) FROM t GROUP BY grp"),
     Statement("like", 1000, "SELECT id FROM t WHERE name LIKE '%a%'"),
     Statement("window", 1000, "SELECT id, rank() OVER (PARTITION BY grp ORDER BY amount) FROM t"),
+    Statement("count", 1000, "SELECT count(*) FROM t"),
+    Statement("filtered-sum", 1000, "SELECT count(*), sum(amount) FROM t WHERE amount < 50000"),
+    Statement("top-20", 1000, "SELECT * FROM t ORDER BY amount DESC, id LIMIT 20"),
+    Statement("create-index", 1000, "CREATE INDEX by_name ON t (name)", check="SELECT * FROM t ORDER BY name"),
+    Statement("delete-tenth", 1000, "DELETE FROM t WHERE id % 10 = 0"),
 )
 
 
@@ -83,9 +90,10 @@ def store_rows(trial: Trial, rows: Sequence[Row]) -> None:
     """Create the table in the trial's embedded database."""
     with open_sql(trial) as db:
         db.execute(TABLE)
-        db.execute("BEGIN")
-        db.executemany(INSERT, rows)
-        db.execute("COMMIT")
+        for batch in batched(rows, LOAD_BATCH_ROWS, strict=False):
+            db.execute("BEGIN")
+            db.executemany(INSERT, batch)
+            db.execute("COMMIT")
 
 
 def _with_literals(text: str, row: Row) -> str:
@@ -164,17 +172,35 @@ def _start_servers() -> Iterator[tuple[Server, Server]]:
         yield Server(cluster.urls[0], cluster.pids), Server(postgres.url, [postgres.process.pid])
 
 
-def _on_server(statement: Statement, trial: Trial) -> object:
-    rows = rows_of(trial)
+@contextmanager
+def _server_table(trial: Trial) -> Iterator[Any]:
     with connect(trial.server.address) as db:
         # The tables stay, so that no removal runs during the next trial.
         db.execute(f"CREATE SCHEMA trial_{trial.number}")
         db.execute(f"SET search_path = trial_{trial.number}")
         db.execute(TABLE)
-        with db.cursor().copy("COPY t FROM STDIN") as stream:
-            for row in () if statement.text == INSERT else rows:
-                stream.write_row(row)
+        yield db
+
+
+def _copy_rows(db: Any, rows: Sequence[Row]) -> None:
+    with db.cursor().copy("COPY t FROM STDIN") as stream:
+        for row in rows:
+            stream.write_row(row)
+
+
+def _on_server(statement: Statement, trial: Trial) -> object:
+    rows = rows_of(trial)
+    with _server_table(trial) as db:
+        _copy_rows(db, () if statement.text == INSERT else rows)
         return _execute(statement, trial, db, rows, "%s")
+
+
+def _copy(trial: Trial) -> object:
+    rows = rows_of(trial)
+    with _server_table(trial) as db:
+        with trial.timed(with_client=False):
+            _copy_rows(db, rows)
+        return db.execute(ALL_ROWS).fetchall()
 
 
 def _log_in(trial: Trial) -> object:
@@ -197,9 +223,13 @@ ORM_CASES = (
     Case("add", 300, partial(_orm, "add")),
     Case("add-and-commit", 10, partial(_orm, "add-and-commit")),
 )
-SERVER_CASES = [Case(each.name, each.size, partial(_on_server, each)) for each in STATEMENTS]
+SERVER_CASES = (
+    *(Case(each.name, each.size, partial(_on_server, each)) for each in STATEMENTS),
+    Case("copy", 1000, _copy),
+    Case("login", 5, _log_in),
+)
 INTERFACES = (
     Interface("dbapi", "sqlite3", DBAPI_CASES, missing_sql),
     Interface("orm", "sqlite3", ORM_CASES, lambda: missing_module("sqlalchemy", "sqlalchemy") or missing_sql()),
-    Interface("postgres", "postgresql", [*SERVER_CASES, Case("login", 5, _log_in)], unmet_requirement, _start_servers),
+    Interface("postgres", "postgresql", SERVER_CASES, unmet_requirement, _start_servers),
 )

@@ -3,5 +3,5 @@
 - `programs`: pgbench and psql as clients of either system, and the check of the balances.
 - `cluster`: nodes that serve PostgreSQL's protocol.
 - `placement`: the ranges of the tables.
-- `run`: the alternating runs and their rows.
+- `run`: the command, the alternating runs and their rows.
 """

@@ -7,6 +7,23 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
+import click
+
+from argosy.bench.command.options import (
+    NODES_MAX,
+    json_option,
+)
+from argosy.bench.command.output import rows_of, run_and_print
+from argosy.bench.command.section import (
+    CPU_COLUMNS,
+    ID_COLUMNS,
+    LATENCY_COLUMNS,
+    RUN_SECONDS,
+    RUNS,
+    THROUGHPUT_COLUMNS,
+    RowBatches,
+    Section,
+)
 from argosy.bench.harness.postgres import BENCH_SETTINGS, PostgresServer, replicated_postgres, require_postgres
 from argosy.bench.harness.processes import cpu_seconds
 from argosy.bench.results.console import ProgressFn
@@ -15,6 +32,7 @@ from argosy.bench.results.statistics import ResultRow, RunResult, ratio_row, sum
 from argosy.bench.scenarios.pgbench.cluster import PostgresCluster
 from argosy.bench.scenarios.pgbench.placement import settle
 from argosy.bench.scenarios.pgbench.programs import PROGRAMS, Clients, Report, can_retry, parse_report
+from argosy.cli.support.options import WholeTimeSpan
 from argosy.gateway.process.protocols import PROTOCOLS
 from argosy.node.base.errors import NodeError
 
@@ -157,3 +175,57 @@ def run(params: PgbenchParams, progress: ProgressFn, scripts: tuple[str, ...] = 
         settle(cluster, params.scale)
         for script in scripts:
             yield _compare(servers, script, params, progress)
+
+
+@click.command("pgbench", short_help="Compare Argosy with PostgreSQL under pgbench.")
+@click.option("--nodes", default=1, type=click.IntRange(1, NODES_MAX), help="Start this many nodes.")
+@click.option("--scale", default=10, type=click.IntRange(1, 200), help="Load this many branches of 100,000 accounts.")
+@click.option("--clients", default=8, type=click.IntRange(1, 90), help="Run this many clients.")
+@click.option("--seconds", default=5, type=WholeTimeSpan(1, 3600), help="Make each run this long.")
+@click.option("--runs", default=3, type=click.IntRange(1), help="Measure each system this many times.")
+@click.option("--seed", default=1, type=click.IntRange(0, 1 << 32), help="Seed the random choices of the clients.")
+@click.option("--read-committed", is_flag=True, help="Run both at READ COMMITTED, and Argosy with --postgres-defaults.")
+@json_option
+def pgbench_command(as_json: bool, read_committed: bool, **shape: int) -> None:
+    """Run pgbench's select-only and TPC-B-like scripts against Argosy and PostgreSQL, alternately.
+
+    Both are started for the benchmark, are serializable by default, and sync every commit. pgbench uses prepared
+    statements and retries conflicts. The balances are verified. This needs the programs of PostgreSQL 15 or later.
+
+    The runs begin when the ranges are at rest. With several nodes, each table has a range, and so have the accounts
+    of each branch. All clients then use the first node's gateway, and PostgreSQL gets a synchronous standby.
+    """
+    params = PgbenchParams(read_committed=read_committed, **shape)
+    run_and_print(as_json, lambda progress: rows_of(run(params, progress)))
+
+
+def _run_section(seed: int, progress: ProgressFn) -> RowBatches:
+    for read_committed in (True, False):
+        params = PgbenchParams(seconds=round(RUN_SECONDS), runs=RUNS, seed=seed, read_committed=read_committed)
+        yield from run(params, progress, SCRIPTS if read_committed else ("tpcb-like",))
+
+
+SECTION = Section(
+    "pgbench",
+    "pgbench, compared with PostgreSQL",
+    (
+        "The same pgbench command runs against one Argosy node and one PostgreSQL server, in alternating runs, "
+        "with 8 clients, prepared statements and a million accounts. Both systems sync every commit, and run "
+        "first at READ COMMITTED and then at SERIALIZABLE, where PostgreSQL spends most of its time on retries. "
+        "PostgreSQL has its default settings otherwise.",
+        "select-only reads one account. tpcb-like updates an account, a teller and one of ten branches, and "
+        f"adds a row to the history. pgbench tries a transaction up to {TRIES_MAX} times after conflicts, "
+        "and counts it as failed if it then gives up, or if the run ends first. The balances are verified at the "
+        "end.",
+    ),
+    ID_COLUMNS
+    | {"isolation": "isolation"}
+    | THROUGHPUT_COLUMNS
+    | {"target": "target"}
+    | LATENCY_COLUMNS
+    | CPU_COLUMNS
+    | {"retried_share": "share retried", "retries_per_transaction": "retries per transaction", "failed": "failed"},
+    100.0,
+    _run_section,
+    unmet_requirement=unmet_requirement,
+)

@@ -1,5 +1,6 @@
-"""Benchmarks of throughput and cost by cluster size.
+"""`argosy bench scaling`: throughput by cluster size.
 
+- `run`: the command and its section.
 - `throughput`: throughput by cluster size, with a fixed CPU share per node, beside etcd.
 - `sql`: its SQL workloads.
 - `existing`: its other workloads on a cluster that is already running.
@@ -8,8 +9,5 @@
 - `summary`: their tables for a terminal, and the closing sentence.
 - `realistic`: the settings and the further figures of a cluster that places its own ranges.
 - `placement`: an even placement of replicas and leaders.
-- `elasticity`: throughput over time while nodes join.
-- `skew`: a load that starts on one range, against the same load spread by hand.
-- `simulated`: the work per node in large simulated clusters.
-- `request_cost`: the CPU cost of a request, on nodes that share the cores freely.
+- `duration`: the estimate of the time that remains.
 """

@@ -15,11 +15,10 @@ from argosy.bench.harness.steady.rounds import Trial, alternate
 from argosy.bench.harness.steady.sources import LoadSpec
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.intervals import ratio_interval
-from argosy.bench.results.statistics import ResultRow, round_rate, summary_row
+from argosy.bench.results.statistics import BASE_NODES, ResultRow, round_rate, summary_row
 from argosy.bench.scenarios.scaling.saturation import OTHERS_FRACTION, saturated
 from argosy.bench.workloads.spread import SPREAD_WORKLOADS, KeyLayout
 
-BASE_NODES = 3  # Sizes are compared with the smallest cluster that replicates.
 BUSY_FRACTION = 0.9  # A resource is the limit if at least this fraction of it is in use.
 MACHINE_FRACTION = 0.85  # Processes that depend on each other wait for a core before all cores are busy.
 SATURATED_RUNS = 2  # the consecutive runs on a saturated machine that end the benchmark

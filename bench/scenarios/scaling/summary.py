@@ -7,9 +7,8 @@ from rich.console import Group, RenderableType
 from rich.text import Text
 
 from argosy.bench.results.intervals import Interval, ratio_interval
-from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.statistics import BASE_NODES, ResultRow
 from argosy.bench.results.tables import format_cell, plain_table
-from argosy.bench.scenarios.scaling.measurement import BASE_NODES
 
 HEADINGS = ("nodes", "per second", "speed-up", "efficiency", "p50 ms", "p99 ms", "failed", "limit")
 HALF_LOAD_HEADINGS = ("nodes", "per second", "p50 ms", "p99 ms", "uncapped p50", "uncapped p99", "cap adds")

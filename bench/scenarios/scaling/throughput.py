@@ -25,11 +25,10 @@ from argosy.bench.harness.wire.etcd_transfers import verify_total
 from argosy.bench.results.console import ProgressFn
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.intervals import ratio_interval
-from argosy.bench.results.statistics import ResultRow
+from argosy.bench.results.statistics import BASE_NODES, ResultRow
 from argosy.bench.scenarios.kv import with_routes
 from argosy.bench.scenarios.scaling import realistic, sql
 from argosy.bench.scenarios.scaling.measurement import (
-    BASE_NODES,
     ETCD_INFLIGHT_DIVISORS,
     ScalingParams,
     load_rows,

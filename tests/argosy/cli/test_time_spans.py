@@ -5,7 +5,7 @@ import re
 import click
 import pytest
 
-from argosy.bench.commands import FAMILIES, commands_of
+from argosy.bench.cli import main as bench
 from argosy.cli import main
 from argosy.cli.support.options import ByteSize, TimeSpan, WholeTimeSpan
 
@@ -21,7 +21,6 @@ def parameters(command, path):
 
 
 def test_every_time_span_accepts_units():
-    bench = click.Group(commands=[each for family in FAMILIES for each in commands_of(family)])
     spans = {
         name: each
         for name, each in (*parameters(main, "argosy"), *parameters(bench, "bench"))
@@ -67,7 +66,6 @@ def test_mistakes_are_explained(kind, text, message):
 
 
 def test_every_size_accepts_units():
-    bench = click.Group(commands=[each for family in FAMILIES for each in commands_of(family)])
     sizes = {
         name: type(each.type)
         for name, each in (*parameters(main, "argosy"), *parameters(bench, "bench"))

@@ -92,6 +92,17 @@ def test_json_has_the_runs_of_the_selected_cases(monkeypatch):
     assert mean[features.CPU] == 4.0
 
 
+def test_size_replaces_the_large_input(monkeypatch):
+    output = run_command(monkeypatch, [PRESENT], "--json", "--only", "good", "--size", "500").stdout
+    assert [json.loads(line)["shape"]["size"] for line in output.splitlines()[1:-1]] == [50] * 3 + [500] * 3
+
+
+def test_section_has_the_cases_of_the_installed_peers(monkeypatch):
+    monkeypatch.setattr(features, "INTERFACES", [ABSENT, PRESENT])
+    (rows,) = features.SECTION.full_run(1, lambda text: None)
+    assert [row["operation"] for row in rows] == ["a-bad"] * 6 + ["a-fair"] * 6 + ["a-good"] * 6
+
+
 @pytest.mark.parametrize(("only", "exit_code"), [("nothing", 2), ("b-", 1)])
 def test_selection_without_a_case_to_run_is_an_error(monkeypatch, only, exit_code):
     result = run_command(monkeypatch, [ABSENT, PRESENT], "--only", only)

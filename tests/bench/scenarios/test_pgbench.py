@@ -3,13 +3,12 @@
 import pytest
 from click.testing import CliRunner
 
-from argosy.bench.commands.sql import pgbench
 from argosy.bench.harness import postgres
 from argosy.bench.results.environment import environment_row
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.scenarios.pgbench.programs import Report, Totals, parse_report
-from argosy.bench.suite.sections.postgres import SECTIONS
-from argosy.bench.suite.suite import Suite
+from argosy.bench.scenarios.pgbench.run import pgbench_command
+from argosy.bench.suite.suite import Suite, select_sections
 
 OUTPUT = """\
 maximum number of tries: 100
@@ -38,8 +37,9 @@ def test_every_sum_must_agree(field):
 def test_missing_programs_are_named(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setattr(postgres, "PROGRAM_DIRECTORIES", ())
-    assert "not installed: initdb, postgres, pg_isready, pgbench, psql" in str(CliRunner().invoke(pgbench).exception)
+    error = CliRunner().invoke(pgbench_command).exception
+    assert "not installed: initdb, postgres, pg_isready, pgbench, psql" in str(error)
     suite = Suite(tmp_path, 10.0, 1, lambda text: None)
-    suite.run(environment_row("suite", {}), SECTIONS)
-    assert [row["part"] for row in suite.rows[1:]] == ["pgbench", "tpcc", "sql-bulk"]
+    suite.run(environment_row("suite", {}), select_sections(("pgbench", "tpcc")))
+    assert [row["part"] for row in suite.rows[1:]] == ["pgbench", "tpcc"]
     assert all(row["note"].startswith("Not measured: not installed: initdb") for row in suite.rows[1:])

@@ -5,33 +5,26 @@ import json
 import re
 from dataclasses import replace
 from html import escape
-from importlib import import_module
 from xml.etree import ElementTree
 
 import pytest
 from click.testing import CliRunner
 
-import argosy.bench.commands.output
+import argosy.bench.command.output
 import argosy.bench.suite.suite
 from argosy.bench.cli import main
+from argosy.bench.command.section import Section
 from argosy.bench.results.environment import environment_row
 from argosy.bench.results.errors import BenchFailed
 from argosy.bench.results.statistics import RunResult, ratio_row, summary_row
-from argosy.bench.scenarios.local.embedded import BACKENDS
-from argosy.bench.scenarios.local.sql import CONNECTORS, OPS_PER_CLOCK_CHECK
-from argosy.bench.scenarios.resilience import events
-from argosy.bench.scenarios.resilience.events import ClusterEvent
-from argosy.bench.scenarios.scaling.request_cost import scaling_ratio
+from argosy.bench.scenarios.embedded import BACKENDS
+from argosy.bench.scenarios.kv import KV_LOADS, PIPELINED_LOADS
 from argosy.bench.suite import html
-from argosy.bench.suite.plots.timeline import plot_events
-from argosy.bench.suite.section import Section
-from argosy.bench.suite.sections import SECTION_MODULES, all_sections
-from argosy.bench.suite.sections.key_value import KV_LOADS, PIPELINED_LOADS
+from argosy.bench.suite.sections import SECTIONS
+from argosy.bench.suite.single import SECTION_BY_COMMAND
 from argosy.bench.suite.suite import Suite, select_sections
 from argosy.bench.workloads.ycsb import MIXES
 from tests.bench.scenarios.scaling.rows import elasticity_row, scaling_rows, simulated_rows
-
-SECTIONS = all_sections()
 
 
 def runs(factor: float = 1.0, **extra) -> list[RunResult]:
@@ -66,37 +59,10 @@ def canned_rows() -> list[dict]:
             "ycsb",
             summary_row("argosy", f"ycsb-{name}", {"nodes": 3}, runs(by_operation=latencies), mix=mix.description),
         )
-    scale_rows = []
-    for nodes in (1, 3, 5, 7, 9):
-        extra = {"cores_of_nodes": 1.5, "cores_of_load": 0.2, "cores_of_others": 0.1, "cores": 2, "limit": "cores"}
-        row = summary_row("argosy", "scale-put", {"nodes": nodes}, runs(), per_cpu_second=11_000 - nodes * 100, **extra)
-        row["runs"]["per_cpu_second"] = [row["per_cpu_second"] - 100, row["per_cpu_second"] + 100]
-        scale_rows.append(row)
-    add_rows("scale", *scale_rows, scaling_ratio(scale_rows[-1], scale_rows[1]))
-    samples = [(each / 50, 0.001 + (each == 90) * 0.8) for each in range(200)]
-    event_spans = [
-        {"name": name, "begin": at, "end": at + 0.4} for at, name in enumerate(("calm", "split", "move", "kill"))
-    ]
-    overall = {
-        "timeline": events.latency_timeline(samples, 0.0),
-        "events": event_spans,
-        "failed": [{"at": 3.1, "outcome": "unknown"}],
-    }
-    for event, stats in events.latencies_by_event(
-        samples, [ClusterEvent("calm", 0.0, 0.0), ClusterEvent("kill", 3.0, 3.4)]
-    ):
-        add_rows("events", {"operation": f"event-{event.name}", "shape": {"nodes": 4}, "seconds": 0.4, **stats})
-    add_rows("events", {"operation": "events", "shape": {"nodes": 4}, **overall})
     for operation in ("get", "put"):
         shape = {"keys": 10}
         backends = [summary_row(name, f"embedded-{operation}", shape, runs()) for name in BACKENDS]
         add_rows("embedded", *backends, *(ratio_row(backends[0], each) for each in backends[1:]))
-    for operation in OPS_PER_CLOCK_CHECK:
-        ours, theirs = (summary_row(name, f"sql-{operation}", {"rows": 10}, runs()) for name in CONNECTORS)
-        add_rows("sql", ours, theirs, ratio_row(ours, theirs))
-    add_rows(
-        "idle", {"peer": "argosy", "operation": "idle", "shape": {"ranges": 300}, "cpu_share_per_node": [0.01, 0.02]}
-    )
     unmeasured = [each for each in SECTIONS if all(row["part"] != each.name for row in rows)]
     return [
         environment_row("suite", {"seed": 1}),
@@ -120,21 +86,14 @@ def test_report_is_well_formed_and_self_contained(report_path):
     tree = ElementTree.fromstring(text.removeprefix("<!DOCTYPE html>\n"))
     assert [each.text for each in tree.iter("h1")] == ["Argosy benchmark report"]
     sources = [each.get("src") for each in tree.iter("img")]
-    assert len(sources) == 10
+    assert len(sources) == 7
     assert all(base64.b64decode(each.partition("base64,")[2]).startswith(b"\x89PNG") for each in sources)
     assert not re.search(r"""(?:href|src)=["'](?!data:)|url\(|@import|<script|<link|https?://""", text)
 
 
 def test_plots_are_also_saved_as_files(report_path):
     names = sorted(each.stem for each in report_path.parent.glob("*.png"))
-    assert names == ["bank", "elasticity", "embedded", "events", "kv", "scale", "scaling", "simulated", "sql", "ycsb"]
-
-
-def test_failed_requests_have_one_legend_entry():
-    rows = [row for row in canned_rows() if row.get("part") == "events"]
-    rows[-1]["failed"] *= 3
-    figure = plot_events(rows)
-    assert [text.get_text() for text in figure.legends[0].get_texts()] == ["max", "p99", "p50", "failed"]
+    assert names == ["bank", "elasticity", "embedded", "kv", "scaling", "simulated", "ycsb"]
 
 
 def test_report_contains_sections_machine_and_escaped_notes(report_path):
@@ -144,7 +103,7 @@ def test_report_contains_sections_machine_and_escaped_notes(report_path):
     for each in ("cores", "GiB of memory", "argosy/etcd", "9/3 nodes"):
         assert each in text
     assert "Goal" not in text
-    assert "Bottleneck “cores”" in text
+    assert "Bottleneck “cap”" in text
     assert "Not measured: &lt;time&gt; &amp; &quot;again&quot; were over" in text
 
 
@@ -193,7 +152,7 @@ def run_suite(tmp_path, *sections: Section, minutes: float = 1.0) -> tuple[Suite
 def test_interrupted_suite_reports_finished_and_skipped_sections(tmp_path):
     stopped = BaseExceptionGroup("tasks", [KeyboardInterrupt()])
     suite, values, text = run_suite(
-        tmp_path, fake_section("idle", 1), fake_section("failover", 2, error=stopped), fake_section("events", 3)
+        tmp_path, fake_section("pgbench", 1), fake_section("failover", 2, error=stopped), fake_section("tpcc", 3)
     )
     assert suite.interrupted
     assert values == [1, 2, "Interrupted before the section was complete.", "Not measured: the run was interrupted."]
@@ -201,21 +160,21 @@ def test_interrupted_suite_reports_finished_and_skipped_sections(tmp_path):
 
 
 def test_earlier_results_stay_until_something_is_measured(tmp_path):
-    run_suite(tmp_path, fake_section("idle", 1))
+    run_suite(tmp_path, fake_section("pgbench", 1))
     earlier = (tmp_path / "results.json").read_text()
-    stopped = fake_section("idle", error=BaseExceptionGroup("tasks", [KeyboardInterrupt()]))
+    stopped = fake_section("pgbench", error=BaseExceptionGroup("tasks", [KeyboardInterrupt()]))
     Suite(tmp_path, 1.0, 8, lambda text: None).run(
-        environment_row("suite", {"seed": 8}), [stopped, fake_section("events", 3)]
+        environment_row("suite", {"seed": 8}), [stopped, fake_section("tpcc", 3)]
     )
     assert (tmp_path / "results.json").read_text() == earlier
     _, values, _ = run_suite(
-        tmp_path, fake_section("idle", error=BenchFailed("no leader")), fake_section("failover", 2)
+        tmp_path, fake_section("pgbench", error=BenchFailed("no leader")), fake_section("failover", 2)
     )
     assert values == ["Failed: no leader", 2]
 
 
 def test_failed_section_is_reported_and_the_suite_continues(tmp_path):
-    failing = fake_section("idle", 1, error=ExceptionGroup("tasks", [BenchFailed("no leader")]))
+    failing = fake_section("pgbench", 1, error=ExceptionGroup("tasks", [BenchFailed("no leader")]))
     suite, values, text = run_suite(tmp_path, failing, fake_section("failover", 2))
     assert not suite.interrupted
     assert values == [1, "Failed: no leader", 2]
@@ -223,7 +182,9 @@ def test_failed_section_is_reported_and_the_suite_continues(tmp_path):
 
 
 def test_section_that_exceeds_the_remaining_time_is_skipped(tmp_path):
-    _, values, _ = run_suite(tmp_path, fake_section("idle", 1, seconds=61.0), fake_section("failover", 2, seconds=30.0))
+    _, values, _ = run_suite(
+        tmp_path, fake_section("pgbench", 1, seconds=61.0), fake_section("failover", 2, seconds=30.0)
+    )
     assert values == ["Not measured: it did not fit in the time limit of 1 minutes.", 2]
 
 
@@ -237,16 +198,17 @@ def test_section_is_stopped_and_closed_at_the_time_limit(tmp_path):
         finally:
             closed.append(True)
 
-    section = Section("idle", "", (), {}, -1.0, run)
+    section = Section("pgbench", "", (), {}, -1.0, run)
     _, values, _ = run_suite(tmp_path, section, minutes=0.0)
     assert values == [1, "Stopped here: the time limit of 0 minutes was reached."]
     assert closed == [True]
 
 
 def test_overrunning_section_keeps_all_its_rows(tmp_path, monkeypatch):
-    rows = [row for row in canned_rows() if row.get("part") == "events"]
-    monkeypatch.setattr("argosy.bench.scenarios.resilience.events.run", lambda params, progress: rows)
-    section = replace(next(section for section in SECTIONS if section.name == "events"), estimated_seconds=-1.0)
+    rows = [row for row in canned_rows() if row.get("part") == "bank"]
+    monkeypatch.setattr("argosy.bench.scenarios.bank.run", lambda params, baseline, progress: rows)
+    monkeypatch.setattr("shutil.which", lambda program: program)
+    section = replace(next(section for section in SECTIONS if section.name == "bank"), estimated_seconds=-1.0)
     suite, _, text = run_suite(tmp_path, section, minutes=0.0)
     assert suite.rows[1:-1] == rows
     assert "data:image/png" in text
@@ -261,22 +223,22 @@ def test_missing_baseline_is_noted_in_the_report(tmp_path, monkeypatch):
     assert "Not compared with etcd" in text
 
 
-def test_every_section_is_registered():
-    modules = [import_module(f"argosy.bench.suite.sections.{name}") for name in set(SECTION_MODULES.values())]
-    assert sorted(section.name for module in modules for section in module.SECTIONS) == sorted(SECTION_MODULES)
+def test_every_benchmark_has_a_section():
+    names = {SECTION_BY_COMMAND.get(each, each) for each in main.commands.keys() - {"suite", "report", "compare"}}
+    assert names | {"ycsb"} == {section.name for section in SECTIONS}
 
 
 def test_long_sections_run_only_on_request():
     long = [section.name for section in SECTIONS if section.full_only]
-    assert [section.name for section in select_sections((), full=True)] == list(SECTION_MODULES)
+    assert [section.name for section in select_sections((), full=True)] == [section.name for section in SECTIONS]
     assert [section.name for section in SECTIONS if section not in select_sections(())] == long
     assert select_sections(["scaling"], full=True)[0].run is SECTIONS[0].full_run
-    assert [section.name for section in select_sections(("idle", *long)) if section.full_only] == long
+    assert [section.name for section in select_sections(("etcd", *long)) if section.full_only] == long
 
 
 @pytest.mark.parametrize("command", [["suite"], ["report", __file__]])
 def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, command):
-    monkeypatch.setattr(argosy.bench.commands.output, "find_spec", lambda name: None)
+    monkeypatch.setattr(argosy.bench.command.output, "find_spec", lambda name: None)
     result = CliRunner().invoke(main, [*command, "--output", str(tmp_path / "out")])
     assert result.exit_code == 1
     assert "pip install '.[bench]'" in result.output
@@ -284,9 +246,8 @@ def test_missing_matplotlib_fails_before_any_measurement(monkeypatch, tmp_path, 
 
 
 def test_help_lists_suite_first_and_truncates_nothing():
-    families = CliRunner().invoke(main, ["--help"]).output.partition("Main benchmarks:\n")[2]
+    families = CliRunner().invoke(main, ["--help"]).output.partition("All benchmarks and their results:\n")[2]
     lines = [line for line in families.splitlines() if line.startswith(" ")]
     assert lines[0].split()[0] == "suite"
-    assert len(families.partition("\n\n")[0].splitlines()) == 6
     assert len(lines) == len(main.commands)
     assert not [line for line in lines if line.endswith("...")]

@@ -106,21 +106,3 @@ def test_pgbench_does_not_retry_at_read_committed():
     rows = bench("pgbench", "--read-committed", "--scale", "1", "--seconds", "1")
     assert [row["isolation"] for row in rows] == ["read committed"] * 6
     assert [row["retries_per_transaction"] for row in rows if "peer" in row] == [0] * 4
-
-
-@pytest.mark.long
-@needs_postgres
-def test_bulk_statements_are_compared():
-    ratios = {row["operation"]: row["time_ratio"] for row in bench("sql-bulk", "--rows", "1000") if "ratio" in row}
-    assert list(ratios)[:4] == ["sql-bulk-copy", "sql-bulk-create-index", "sql-bulk-count", "sql-bulk-delete"]
-    scans, forms = ("filtered-count", "grouped-sum", "top-20"), ("first", "repeated", "beside-updates")
-    assert list(ratios)[4:] == [f"sql-bulk-{scan}-{form}" for scan in scans for form in forms]
-    assert all(ratios.values())
-
-
-@pytest.mark.long
-def test_quiet_application_is_served_beside_every_kind_of_work():
-    result = CliRunner().invoke(main, ["neighbours", "--rows", "2000", "--seconds", "0.3", "--json"])
-    alone, *others = map(json.loads, result.stdout.splitlines()[1:])
-    assert alone["beside"] == "nothing" and len(others) == 8, result.output
-    assert all(each["rounds"] and each["statements"] and not each["failures"] for each in others)

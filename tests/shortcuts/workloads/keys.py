@@ -3,12 +3,12 @@
 from itertools import cycle
 from random import Random
 
-from argosy.bench.scenarios.cost.load import LoadMeter
-from argosy.bench.scenarios.cost.meter import CostMeter
 from argosy.node.base.coroutine import Gather
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.txn.etcd.counts import RemainingCounts
+from tests.perf.cost.load import LoadMeter
+from tests.perf.cost.meter import CostMeter
 from tests.shortcuts.workloads.lab import run_in_client
 
 VALUE = bytes(100)

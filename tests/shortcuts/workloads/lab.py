@@ -7,15 +7,15 @@ from itertools import count
 from pathlib import Path
 
 import argosy
-from argosy.bench.scenarios.cost.meter import OPERATION_SECONDS_MAX, CostMeter
-from argosy.bench.scenarios.cost.operations import ROWS, Operations
-from argosy.bench.scenarios.cost.sql_client import SqlClient
-from argosy.bench.scenarios.local.tpch.data import SCHEMA, Generator
+from argosy.bench.scenarios.tpch.data import SCHEMA, Generator
 from argosy.gateway.base.log import node_log
 from argosy.node.base.coroutine import Sleep
 from argosy.sql.postgres.engine import PostgresEngine
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.storage.login_settings import LoginSettings
+from tests.perf.cost.meter import OPERATION_SECONDS_MAX, CostMeter
+from tests.perf.cost.operations import ROWS, Operations
+from tests.perf.cost.sql_client import SqlClient
 from tests.postgres_differential.histories.subjects import memory_folder
 from tests.shortcuts.entries.optimizer import INDEXES
 from tests.sql.support.postgres_client import PostgresClient
@@ -96,7 +96,7 @@ class Lab:
         return operations
 
     def run_operation(self, name: str) -> None:
-        """Run an operation of `argosy bench cost` a few times."""
+        """Run an operation of `python -m tests.perf cost` a few times."""
         for number in range(1, 2 if name == "new-order" else 6):
             self.run_remotely(self._operations.by_name[name](next(self.numbers) if name == "orm-insert" else number))
 

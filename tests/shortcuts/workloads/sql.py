@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from argosy.bench.scenarios.local.tpch.queries import QUERIES
+from argosy.bench.scenarios.tpch.queries import QUERIES
 from argosy.node.protocol.versions import VERSION_MAX
 from argosy.sql.base.memory import MemoryPool
 from argosy.sql.postgres.engine import PostgresEngine

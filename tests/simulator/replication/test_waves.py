@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from argosy.bench.scenarios.cost.load import SpreadMeter
 from argosy.node.base.config import NodeSettings
 from argosy.node.liveness.delays import ROUND_TRIP_WINDOW
 from argosy.node.waves.first_followers import spared_nodes
@@ -19,6 +18,7 @@ from argosy.node.waves.pacing import OFF
 from argosy.node.waves.saturation import SaturationMeter
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
+from tests.perf.cost.load import SpreadMeter
 from tests.simulator.replication.waves_support import Load
 
 

@@ -3,9 +3,9 @@
 from collections import Counter
 from math import inf
 
-from argosy.bench.scenarios.cost.load import SpreadMeter
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.testing.invariants.waves import check_waves
+from tests.perf.cost.load import SpreadMeter
 
 
 class Load(SpreadMeter):

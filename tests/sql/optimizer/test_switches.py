@@ -2,7 +2,7 @@
 
 import pytest
 
-from argosy.bench.scenarios.local.tpch.data import SCHEMA, Generator
+from argosy.bench.scenarios.tpch.data import SCHEMA, Generator
 from argosy.sql.postgres.engine import PostgresEngine
 from tests.shortcuts.entries.optimizer import INDEXES, SHORTCUTS
 from tests.shortcuts.selection import Selection

@@ -3,7 +3,7 @@
 The ranges are placed beforehand, because balancing by load takes too long to simulate.
 """
 
-from argosy.bench.scenarios.scaling.simulated.cluster import CostModel, MeteredCluster
+from argosy.bench.scenarios.simulated.cluster import CostModel, MeteredCluster
 from argosy.ranges.base.keys import COORDINATION_SPACE
 from argosy.txn.leases.attachments import commit_expiring
 from argosy.txn.leases.client import lease_client

@@ -4,7 +4,6 @@ from collections import Counter
 
 import pytest
 
-from argosy.bench.scenarios.cost.meter import CostMeter
 from argosy.node.base.coroutine import Gather, Sleep
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
@@ -14,6 +13,7 @@ from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.protocol.errors import Aborted, Unavailable
 from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.sequences.windows import IDLE_SECONDS, VALUES_AHEAD
+from tests.perf.cost.meter import CostMeter
 from tests.txn.sequences.workload import COUNTER, SequenceWorkload
 
 INSERT = "INSERT INTO t DEFAULT VALUES RETURNING id"

@@ -2,7 +2,7 @@
 
 from argosy.bench.harness.steady.load import LoadSample
 from argosy.bench.harness.steady.sources import LoadSpec
-from argosy.bench.scenarios.scaling.elasticity import summarize
+from argosy.bench.scenarios.elasticity import summarize
 from argosy.bench.scenarios.scaling.measurement import result_row
 from argosy.bench.scenarios.scaling.throughput import ratio_rows
 

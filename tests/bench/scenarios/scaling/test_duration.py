@@ -47,7 +47,7 @@ def test_an_overdue_stage_says_how_late_it_is_and_promises_no_end():
 
 @pytest.mark.extended
 def test_no_line_of_the_plot_crosses_a_label():
-    from argosy.bench.suite.plots.scaling import plot_throughput
+    from argosy.bench.plots.scaling import plot_throughput
 
     rates = {3: [900.0, 1100.0], 6: [1700.0, 1750.0], 9: [2000.0, 2400.0]}
     rows = [measured_row("library", "put", nodes, runs) for nodes, runs in rates.items()]
@@ -64,7 +64,7 @@ def test_no_line_of_the_plot_crosses_a_label():
 
 @pytest.mark.extended
 def test_plot_shows_linear_growth_and_the_interval_of_each_point():
-    from argosy.bench.suite.plots.scaling import plot_throughput
+    from argosy.bench.plots.scaling import plot_throughput
 
     rates = {1: [100.0], 4: [90.0, 100.0, 110.0], 8: [140.0, 160.0, 180.0]}
     (axes,) = plot_throughput([measured_row("library", "put", nodes, runs) for nodes, runs in rates.items()]).axes

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from argosy.bench.scenarios.scaling.simulated import run as simulated
-from argosy.bench.scenarios.scaling.simulated.calibration import RealCosts
-from argosy.bench.scenarios.scaling.simulated.cluster import CostModel, MeteredCluster
+from argosy.bench.scenarios.simulated import run as simulated
+from argosy.bench.scenarios.simulated.calibration import RealCosts
+from argosy.bench.scenarios.simulated.cluster import CostModel, MeteredCluster
 
 PARAMS = simulated.SimulatedParams(inflight=16)
 

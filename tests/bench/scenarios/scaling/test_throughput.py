@@ -5,13 +5,10 @@ from random import Random
 
 import pytest
 
-from argosy.bench.commands.scaling import SQL_WORKLOAD_NAMES, WORKLOAD_NAMES
-from argosy.bench.scenarios.scaling import sql
-from argosy.bench.scenarios.scaling.elasticity import is_settled
+from argosy.bench.scenarios.elasticity import is_settled
 from argosy.bench.scenarios.scaling.measurement import LIMITS, ScalingParams, find_limit
 from argosy.bench.scenarios.scaling.placement import RangePlace, evening_moves
 from argosy.bench.scenarios.scaling.throughput import ratio_rows
-from argosy.bench.workloads.spread import SPREAD_WORKLOADS
 from argosy.ranges.placement.protocol.admin import MoveLeader
 from tests.bench.scenarios.scaling.rows import elasticity_row, measured_row, scaling_rows, timeline
 
@@ -53,11 +50,6 @@ def test_ratios_compare_the_largest_size_with_three_nodes_and_equal_sizes_with_e
         ("scaling-transfer", "9/3 nodes", 3.0),
     ]
     assert ratio_rows([measured_row("library", "put", 5, [1.0])]) == []
-
-
-def test_command_offers_every_workload():
-    assert tuple(SPREAD_WORKLOADS) == WORKLOAD_NAMES
-    assert tuple(sql.WORKLOADS) == SQL_WORKLOAD_NAMES
 
 
 def test_placement_by_the_cluster_is_compared_with_placement_by_hand():

@@ -58,7 +58,7 @@ CHUNK_BYTES = 16 << 20
 CHUNK_ROWS = 100_000
 
 
-def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> Iterator[list[tuple[bytes, bytes]]]:
+def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]], rows_max: int = 0) -> Iterator[list[tuple[bytes, bytes]]]:
     """Split the rows of a bulk load into chunks sorted by key. If a key is repeated, its last value wins.
 
     The caller's iterable is consumed between chunks, while no operation is running. It may therefore be slow, query the
@@ -72,7 +72,7 @@ def chunk_rows(rows: Iterable[tuple[BytesOrStr, BytesOrStr]]) -> Iterator[list[t
         key_bytes, value_bytes = as_bytes(key), as_bytes(value)
         chunk[key_bytes] = value_bytes
         size += len(key_bytes) + len(value_bytes)
-        if size >= CHUNK_BYTES or len(chunk) >= CHUNK_ROWS:
+        if size >= CHUNK_BYTES or len(chunk) >= (rows_max or CHUNK_ROWS):
             yield sorted(chunk.items(), key=itemgetter(0))
             chunk, size = {}, 0
     if chunk:

@@ -109,6 +109,21 @@ class CommitGuard:
         raise NotImplementedError
 
 
+class Refusal(CommitGuard):
+    """A guard that makes the commit raise `error`."""
+
+    def __init__(self, error: Exception) -> None:
+        self._error = error
+
+    def verify(self, transaction: "KvTransaction") -> Coro[None]:
+        """Raise the error."""
+        raise self._error
+
+    def explain_abort(self, fresh: "KvTransaction") -> Coro[None]:
+        """Do nothing, because this guard never causes an abort."""
+        yield from ()
+
+
 class Revalidation:
     """The dependencies of a transaction that its read set does not express (rule N9).
 

@@ -133,7 +133,10 @@ class KvQueue:
         with suppress(PermissionDenied):  # A node of the last release does not let a limited role see the records.
             ours = yield from codec_record(self.name).read(transaction)
             if ours and (conflict := (yield from codec_record(target.name).extend(ours, transaction)).conflict(ours)):
-                raise BadInput(f"cannot move items from queue {self.name!r} to {target.name!r}, which {conflict}")
+                raise BadInput(
+                    f"cannot move items from queue {self.name!r} to {target.name!r}, which {conflict}; name a queue "
+                    "that is new, or has values of the same kind"
+                )
 
     def move(self, transaction: KvTransaction, key: bytes, item: QueueItem, target: "KvQueue") -> None:
         """Move the item at `key` to another queue, where it is due at once and has had no delivery."""

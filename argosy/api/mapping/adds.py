@@ -1,9 +1,6 @@
 """The additions to the items of mappings, whose errors name the item as a program knows it."""
 
-from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.txn.client.context import CommitGuard
-from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.counters import Addition, CborAddition
 from argosy.txn.protocol.key_notation import KeyNotation
 
@@ -22,18 +19,3 @@ class CborItemAddition(CborAddition):
     def describe(self, key: bytes) -> str:
         """Name the item."""
         return KeyNotation().format(USER_SPACE + key)
-
-
-class RefusedAdd(CommitGuard):
-    """The refusal of an add that has locked its item. The commit raises it, as it does for any other add."""
-
-    def __init__(self, addition: Addition, key: bytes, value: bytes) -> None:
-        self._addition, self._key, self._value = addition, key, value
-
-    def verify(self, transaction: KvTransaction) -> Coro[None]:
-        """Raise NotACounter or OutOfBounds."""
-        raise self._addition.refusal(self._key, self._value)
-
-    def explain_abort(self, fresh: KvTransaction) -> Coro[None]:
-        """Do nothing, because this condition never causes an abort."""
-        yield from ()

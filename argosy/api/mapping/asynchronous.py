@@ -2,15 +2,17 @@
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
 from functools import partial
-from itertools import batched, chain
+from itertools import chain
 from typing import Any, NoReturn, cast, overload
 
+from argosy.api.arguments import chunk_rows
 from argosy.api.awaiting import calls_of_reader, checked_at_commit
 from argosy.api.mapping.rows import MISSING, RowFormat, pairs
 from argosy.node.base.clock import Duration
 from argosy.node.protocol.versions import OBJECTS_VERSION
 from argosy.txn.client.cluster_version import has_cluster_version
 from argosy.txn.client.commit.autocommit import check_version
+from argosy.txn.client.context import Refusal
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import Row
 from argosy.txn.protocol.errors import BadInput, BadType, VersionMismatch
@@ -18,7 +20,7 @@ from argosy.txn.protocol.mapping_keys import Key
 lazy from argosy.api.asynchronous import AsyncDatabase, AsyncTransaction
 lazy from argosy.api.coordination.leases import LeaseBase, keep_put
 lazy from argosy.api.coordination.watch import new_watch
-lazy from argosy.api.mapping.adds import CborItemAddition, JsonItemAddition, RefusedAdd
+lazy from argosy.api.mapping.adds import CborItemAddition, JsonItemAddition
 lazy from argosy.api.mapping.watch import AsyncMappingWatch
 lazy from argosy.txn.leases.attachments import Lifetime, buffer_add
 lazy from argosy.txn.leases.keeping import add_keeping
@@ -218,7 +220,18 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         if if_version is not None:
             self._database("if_version", "compare the result of get_versioned")
         if row_format.must_merge:
-            write = partial(self._put_merged, key, data, if_version, lease, ttl, keep_ttl)
+
+            async def write(transaction: AsyncTransaction) -> AsyncTransaction:
+                stored, version = await transaction.get_versioned(row_key)
+                if if_version is not None and version != check_version(if_version):
+                    raise VersionMismatch(stored, version)
+                merged = row_format.merge_value(key, stored, data)
+                if keep_ttl:
+                    await transaction._runner.run(keep_put(transaction._txn, row_key, merged, lease, ttl))
+                else:
+                    transaction.put(row_key, merged, lease=lease, ttl=ttl)
+                return transaction
+
             transaction = await owner._atomically(write)
             return None if transaction is owner else transaction.timestamp
         if isinstance(owner, AsyncDatabase):
@@ -228,27 +241,6 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         else:
             owner.put(row_key, data, lease=lease, ttl=ttl)
         return None
-
-    async def _put_merged(
-        self,
-        key: K,
-        data: bytes,
-        if_version: int | None,
-        lease: LeaseBase | int | None,
-        ttl: Duration | None,
-        keep_ttl: bool,
-        transaction: AsyncTransaction,
-    ) -> AsyncTransaction:
-        row_key = self._format.encode_key(key)
-        stored, version = await transaction.get_versioned(row_key)
-        if if_version is not None and version != check_version(if_version):
-            raise VersionMismatch(stored, version)
-        data = self._format.merge_value(key, stored, data)
-        if keep_ttl:
-            await transaction._runner.run(keep_put(transaction._txn, row_key, data, lease, ttl))
-        else:
-            transaction.put(row_key, data, lease=lease, ttl=ttl)
-        return transaction
 
     @checked_at_commit(calls_of_reader)
     async def add(
@@ -265,12 +257,13 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
         Adds neither conflict nor wait. An add locks the item and reads it only with a custom codec, with a type other
         than `int`, or with `ttl` in a transaction.
         """
-        row_key, addition = self._format.encode_key(key), check_addition(amount, minimum, maximum, JsonItemAddition)
+        row_format, owner, core = self._format, self._owner, self._owner._core
+        row_key, arguments = row_format.encode_key(key), check_addition(amount, minimum, maximum)
         lifetime = Lifetime(ttl=0.0 if ttl is None else check_key_ttl(ttl))
         await self._check_codec(writing=True)
-        owner, core = self._owner, self._owner._core
-        kind = CborItemAddition if self._format.codec_name == "cbor" else JsonItemAddition
-        is_blind = self._format.has_counters and (ttl is None or isinstance(owner, AsyncDatabase))
+        is_counter = row_format.has_counters
+        kind = CborItemAddition if is_counter and row_format.codec_name == "cbor" else JsonItemAddition
+        is_blind = is_counter and (ttl is None or isinstance(owner, AsyncDatabase))
         if is_blind and kind is CborItemAddition and core.context.cluster_version < OBJECTS_VERSION:
             is_blind = await self._runner.run(has_cluster_version(core, OBJECTS_VERSION))
         if is_blind and isinstance(owner, AsyncDatabase):
@@ -280,13 +273,14 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
             return None
 
         async def add_locked(transaction: AsyncTransaction) -> int | None:
-            value = repr(await self._decode(key, await transaction.get(row_key, for_update=True), 0)).encode()
-            if (total := addition.added_to(value)) is None:
-                transaction._txn.add_guard(RefusedAdd(addition, row_key, value))
+            addition, stored = kind(*arguments), await transaction.get(row_key, for_update=True)
+            value = stored if is_counter else repr(await self._decode(key, stored, 0)).encode()
+            if (total := addition.added_to(value)) is None:  # The commit raises the error, as for any other add.
+                transaction._txn.add_guard(Refusal(addition.refusal(row_key, value)))
                 return None
-            data = self._format.encode_value(key, int(total))
+            data = total if is_counter else row_format.encode_value(key, int(total))
             await transaction._runner.run(keep_put(transaction._txn, row_key, data, None, ttl))
-            return int(total) if isinstance(owner, AsyncDatabase) else None
+            return addition.parse(total) if isinstance(owner, AsyncDatabase) else None
 
         return await owner._atomically(add_locked)
 
@@ -419,12 +413,12 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
                     return
                 yield row
 
-        async def write(transaction: AsyncTransaction, chunk: tuple[Row, ...]) -> None:
+        async def write(transaction: AsyncTransaction, chunk: list[Row]) -> None:
             for row_key, data in (await self._merged(transaction, dict(chunk))).items():
                 transaction.put(row_key, data, ttl=ttl)
 
         written = await database.batch(replacing_rows(), progress, ttl=ttl)
-        for chunk in batched(chain(held_back, rows), MERGED_ROWS_MAX, strict=False):
+        for chunk in chunk_rows(chain(held_back, rows), MERGED_ROWS_MAX):
             await database.run(write, chunk)
             written += len(chunk)
             if progress is not None:

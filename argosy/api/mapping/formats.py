@@ -43,8 +43,9 @@ class ValueFormat:
         self._checks = reading, f"{reading} writing"
 
     def _use_codec(self, choice: Any) -> None:
-        self.codec_name, self._codec = choose_codec(choice)
+        name, self._codec = choose_codec(choice)
         self._typed = self._schema and TypedCodec(self._schema, self._codec, self._upgrade)
+        self.codec_name = name  # This comes last, because other threads use the codec once its name is right.
 
     @property
     def must_merge(self) -> bool:
@@ -67,7 +68,7 @@ class ValueFormat:
         """Return the result of `encode_value` with the unknown fields of the stored value. Raises BadInput."""
         try:
             return data if stored is None or self._typed is None else self._typed.merge(stored, data)
-        except ValueError as error:
+        except Exception as error:
             if is_from_handler(error):
                 raise
             advice = "write it with the newer type, or drop those fields with `upgrade`"
@@ -153,9 +154,9 @@ def replace_record(database: KvDatabase, record: CodecRecord, codec: str | None)
         database.context.codec_checks.clear()
 
 
-def _reason(error: Exception | str) -> str:
+def _reason(error: Exception) -> str:
     """Return a codec's message, which may quote stored data, without control characters."""
-    text = shorten(str(error) or type(error).__name__)
+    text = shorten(repr(error) if isinstance(error, KeyError) else str(error) or type(error).__name__)
     return text if text.isprintable() else repr(text)
 
 

@@ -14,7 +14,7 @@ from argosy.node.base.errors import PermissionDenied
 from argosy.node.base.spans import after_prefix
 from argosy.txn.client.transaction import KvTransaction, ScanPage
 from argosy.txn.protocol.errors import BadType, DecodeError
-from argosy.txn.protocol.mapping_keys import unpack
+from argosy.txn.protocol.mapping_keys import Key, pack, unpack
 
 __dir__ = hide_date_classes(globals())
 
@@ -27,7 +27,8 @@ def key_test(hint: Any) -> KeyTest:
     """Return the test for a declared type of keys. Raises BadType."""
     if isinstance(hint, (TypeAliasType, NewType)):
         return key_test(hint.__value__ if isinstance(hint, TypeAliasType) else hint.__supertype__)
-    origin, tests = get_origin(hint), [key_test(each) for each in get_args(hint) if each is not ...]
+    origin = get_origin(hint)
+    tests = [key_test(each) for each in get_args(hint) if each is not ... and origin in (Union, tuple)]
     if origin is Union:
         return lambda key, is_bound: any(test(key, is_bound) for test in tests)
     if origin is tuple and ... in get_args(hint):
@@ -46,17 +47,23 @@ def key_test(hint: Any) -> KeyTest:
     )
 
 
-def check_bound(snapshot: KvTransaction, prefix: bytes, bound: bytes) -> Coro[None]:
+def check_bound(snapshot: KvTransaction, prefix: bytes, wanted: Key) -> Coro[None]:
     """Raise BadType if only its type places a bound among the rows with `prefix`. The read set stays as it is.
 
     Keys sort by their type first, so if any key has the type of the bound, then one next to the bound has it. In
     tuples, the neighbor that shares more elements with the bound decides.
     """
-    wanted = unpack(bound[len(prefix) :])
-    tokens, best, neighbor = list(_tokens(wanted)), (0, _UNDECIDED), None
-    for start, end, reverse in ((bound, after_prefix(prefix), False), (prefix, bound, True)):
+    heads = [wanted[:length] for length in range(1, len(wanted))] if isinstance(wanted, tuple) else []
+    for within in prefix, *(prefix + pack(each) for each in heads):
+        with suppress(PermissionDenied):  # A role may cover only the tuples that begin like the bound.
+            return (yield from _check_neighbors(snapshot, prefix, within, wanted))
+
+
+def _check_neighbors(snapshot: KvTransaction, prefix: bytes, within: bytes, wanted: Key) -> Coro[None]:
+    bound, tokens, best, neighbor = prefix + pack(wanted), list(_tokens(wanted)), (0, _UNDECIDED), None
+    for start, end, reverse in ((bound, after_prefix(within), False), (within, bound, True)):
         page = ScanPage([], end if reverse else start)
-        with suppress(PermissionDenied, DecodeError):  # A role may cover only a part, and a row may be no item.
+        with suppress(DecodeError):  # A row may be no item.
             while page.resume_key is not None and not page.rows:
                 span = (start, page.resume_key) if reverse else (page.resume_key, end)
                 page = yield from snapshot.peek_page(*span, 1, reverse)

@@ -111,7 +111,7 @@ class RowFormat(ValueFormat):
     def check_bounds(self, snapshot: KvTransaction, start: Key | None, end: Key | None) -> Coro[None]:
         """Raise BadType if the type of a bound fits no stored key."""
         for bound in filter(None, map(self.encode_bound, (start, end))):
-            yield from check_bound(snapshot, self.prefix, bound)
+            yield from check_bound(snapshot, self.prefix, unpack(bound[len(self.prefix) :]))
 
     def encode_after(self, key: Key) -> bytes | None:
         """Return the row key behind which a scan continues. It may be one that `decode_key` has refused."""

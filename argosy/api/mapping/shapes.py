@@ -1,6 +1,6 @@
 """The fields that a type knows at each place of its plain data, and the treatment of the other fields there."""
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import EnumType
@@ -13,6 +13,7 @@ from argosy.api.mapping.equality import is_equal, is_model
 from argosy.txn.client.codec_records import Positions
 
 QUICK_DEPTH = 5  # A type can be recursive.
+PLACES_MAX = 32  # for each class. Classes that refer to each other have very many.
 
 type Shapes = list[Shape] | None  # the alternatives at one place, or None if none of them has fields
 
@@ -23,6 +24,7 @@ class Shape:
 
     is_dict: bool
     known: frozenset[str | int] | None = None  # None stands for all keys.
+    required: frozenset[str] = frozenset()  # the fields of a model that have no default
     below: dict[str | int, Shapes] = field(default_factory=dict)
     each: Shapes = None  # the shapes at every key
     tags: dict[str | int, tuple[object, ...]] = field(default_factory=dict)  # These tell the members of a union apart.
@@ -86,13 +88,16 @@ class ShapeBuilder:
         model.model_rebuild(raise_errors=False)  # It may name a class that was defined after it.
         hints = {name: each.annotation for name, each in model.model_fields.items()}
         known = None if model.model_config.get("extra") == "allow" else frozenset(hints)
-        shapes = self._seen[model] = [shape := Shape(True, known)]
+        required = frozenset(name for name, each in model.model_fields.items() if each.is_required())
+        shapes = self._seen[model] = [shape := Shape(True, known, required)]
         shape.tags = {name: get_args(hint) for name, hint in hints.items() if get_origin(hint) is Literal}
         shape.below = _with_fields(zip(hints, map(self._of_hint, hints.values()), strict=True))
         return shapes
 
     def _of_hint(self, hint: Any) -> Shapes:
         """Return the shapes of a model's field. It can have unions and aliases that msgspec refuses."""
+        if isinstance(hint, str):  # An alias such as pydantic's `JsonValue` has its own name inside it.
+            hint = next((each for each in self._seen if getattr(each, "__name__", None) == hint), hint)
         origin, arguments = get_origin(hint), get_args(hint)
         if isinstance(hint, TypeAliasType):
             if hint not in self._seen:
@@ -104,10 +109,11 @@ class ShapeBuilder:
         if origin is Annotated:
             return self._of_hint(arguments[0])
         if origin is Union:
-            return _union(map(self._of_hint, arguments))
+            union, has_dict = _union(map(self._of_hint, arguments)), dict in (*arguments, *map(get_origin, arguments))
+            return [*union, Shape(True)] if union and has_dict and any(each.known for each in union) else union
         if origin is tuple and ... not in arguments:
             return [Shape(False, below=_with_fields(enumerate(map(self._of_hint, arguments))))]
-        if isinstance(origin, type) and issubclass(origin, Iterable) and not hasattr(origin, "__annotations__"):
+        if isinstance(origin, type) and issubclass(origin, Iterable) and not getattr(origin, "__annotations__", None):
             is_dict = issubclass(origin, Mapping)
             return _container(is_dict, self._of_hint(arguments[-1 if is_dict else 0])) if arguments else None
         return self.of_type(inspect.type_info(hint))
@@ -127,19 +133,20 @@ def _with_fields(pairs: Iterable[tuple[str | int, Shapes]]) -> dict[str | int, S
 
 
 def positions_of(root: Shapes) -> Positions:
-    """Return the names of the fields that are stored by position. The places inside a class are listed only once."""
-    found, visited, places = {}, set(), deque([("$", root)])
+    """Return the names of the fields that are stored by position. A class is not entered again inside itself."""
+    found, visits, places = {}, Counter[Shape](), deque([("$", root, frozenset[Shape]())])
     while places:
-        start, shapes = places.popleft()
+        start, shapes, outer = places.popleft()
         for shape in shapes or ():
             place = start if shape.is_dict else start + "".join(f"<{tag}>" for (tag,) in shape.tags.values())
             if shape.is_dict and len(shapes or ()) > 1:
                 place += "".join(f"<{tags[0]}>" for tags in shape.tags.values())
             if shape.names:
                 found[place] = shape.names
-            if shape not in visited:
-                visited.add(shape)
-                places += [(f"{place}[]", shape.each), *((f"{place}.{key}", each) for key, each in shape.below.items())]
+            if shape not in outer and visits[shape] < PLACES_MAX:
+                visits[shape] += 1
+                inner = {"[]": shape.each} | {f".{key}": each for key, each in shape.below.items()}
+                places += [(place + step, each, outer | {shape}) for step, each in inner.items()]
     return tuple(found.items())
 
 
@@ -157,9 +164,14 @@ def _choose(shapes: Shapes, plain: Any) -> Shape | None:
     fitting = [
         shape
         for shape in shapes
-        if shape.is_dict is isinstance(plain, dict) and all(values.get(key) in tags for key, tags in shape.tags.items())
+        if shape.is_dict is isinstance(plain, dict)
+        and all(values.get(key, tags[0]) in tags for key, tags in shape.tags.items())  # It may have a default.
     ]
-    return min(fitting, key=lambda shape: len(values.keys() - (shape.known or values)), default=None)
+
+    def distance(shape: Shape) -> tuple[bool, bool, int]:  # A class that fits comes before a dict, which fits anything.
+        return not shape.required <= values.keys(), shape.known is None, len(values.keys() - (shape.known or values))
+
+    return min(fitting, key=distance, default=None)
 
 
 def has_unknown(shapes: Shapes, plain: Any) -> bool:

@@ -110,6 +110,9 @@ class TypedCodec:
         if is_known or not has_unknown(self._shapes, plain):
             return msgspec.convert(plain, self._type, str_keys=not self._is_cbor, dec_hook=self._hook)
         extended.add(collection)
+        return self._convert_extended(plain)
+
+    def _convert_extended(self, plain: Any) -> Any:
         try:
             return self._convert(plain)  # The validator of a model may use the field.
         except msgspec.ValidationError:  # Some types refuse it.
@@ -129,7 +132,10 @@ class TypedCodec:
             if is_from_handler(error):
                 raise
             return data
-        return as_bytes(self._dumps(merge(self._shapes, old, self._codec.loads(data))))
+        merged = as_bytes(self._dumps(merge(self._shapes, old, self._codec.loads(data))))
+        if merged != data:  # An upgrade or a validator may let a kept field override a written one.
+            require_equal(self._convert_extended(self._plain(merged)), self._convert(self._plain(data)))
+        return merged
 
 
 def _to_plain(value: Any) -> object:

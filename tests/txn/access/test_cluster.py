@@ -218,6 +218,16 @@ def test_a_prefix_that_covers_only_the_items_of_a_mapping_needs_no_record(cluste
     assert cluster.database.mapping("stock").copy() == {"a": 5, "b": 5}
 
 
+def test_a_bound_is_checked_for_a_role_that_covers_a_part_of_a_mapping(cluster):
+    stock = cluster.database.mapping("stock")
+    stock.update({("de", "x"): 0, ("eu", 1): 0, ("eu", 2): 0})
+    change(cluster, partial(editing.grant_roles, "nobody", (Grant("write", "prefix", stock.prefix + b"P eu\x00"),)))
+    limited = database_of(cluster, "nobody").mapping("stock")
+    with pytest.raises(argosy.BadInput, match="does not have the type"):
+        limited.delete_range(start=("eu", "2"), prefix=("eu",))
+    assert limited.delete_range(start=("eu", 2), prefix=("eu",)) == 1
+
+
 def test_sql_roles(cluster):
     def execute(user, statement):
         with argosy.dbapi.connect(database_of(cluster, user), autocommit=True) as connection:

@@ -19,7 +19,7 @@ from argosy.api.runners import AsyncRunner
 from argosy.node.base.clock import Duration
 from argosy.node.base.coroutine import Coro
 from argosy.txn.client.codec_records import RAW_CODEC
-from argosy.txn.client.context import CommitGuard
+from argosy.txn.client.context import Refusal
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import BadType, DecodeError
@@ -78,16 +78,6 @@ class QueueFormat(ValueFormat):
         except DecodeError as error:
             logging.getLogger("argosy").warning("setting an item aside: %s", error)
             return _error_text(DecodeError, error)
-
-
-class _Undecoded(CommitGuard):
-    """Prevents the commit of a transaction that has popped an item which its program has not received."""
-
-    def verify(self, transaction: KvTransaction) -> Coro[None]:
-        raise DecodeError("the transaction was not committed, because it would delete an item that pop did not return")
-
-    def explain_abort(self, fresh: KvTransaction) -> Coro[None]:
-        yield from ()
 
 
 class _ClaimedBase[V]:
@@ -205,7 +195,8 @@ class AsyncTransactionQueue[V = Any]:
                     return result
                 await self._runner.run(self._queue.set_aside(self._reader, item, result))
             except BaseException:
-                self._reader.add_guard(_Undecoded())
+                why = "the transaction was not committed, because it would delete an item that pop did not return"
+                self._reader.add_guard(Refusal(DecodeError(why)))
                 raise
         return None
 

@@ -8,7 +8,6 @@ import pytest
 import argosy
 from argosy.api.coordination.recipes.queues import QueueFormat
 from argosy.api.mapping import equality, rows, shapes, watch
-from argosy.api.mapping.adds import RefusedAdd
 from argosy.api.mapping.formats import ValueFormat
 from argosy.backup.copies.keys import KeyCopy
 from argosy.cli import keys, queues
@@ -17,6 +16,7 @@ from argosy.cli.support.target import Target
 from argosy.sql.planner.binding import own_order
 from argosy.sql.storage import user_keys
 from argosy.txn.client.codec_records import Description
+from argosy.txn.client.context import Refusal
 from argosy.txn.protocol.counters import CborAddition
 from argosy.txn.recipes.queue import KvQueue
 from tests.argosy.api.mapping.program_model import CODECS, Model
@@ -26,8 +26,8 @@ def skip(*_):
     yield from ()
 
 
-def refuse_at_once(self, addition, key, value):
-    raise addition.refusal(key, value)
+def refuse_at_once(self, error):
+    raise error
 
 
 def decode_all(row_format, has_previous, _, batch):
@@ -75,7 +75,7 @@ FAULTS = {
     "a dead letter has no history": (KvQueue, "write_note", skip),
     "the check trusts ==": (equality, "is_equal", eq),
     "a bound can have any type": (rows, "check_bound", skip),
-    "an add with a TTL is refused at the call": (RefusedAdd, "__init__", refuse_at_once),
+    "an add with a TTL is refused at the call": (Refusal, "__init__", refuse_at_once),
     "a range adds in decimal": (CborAddition, "format", lambda _, number: b"%d" % number),
     "JSONB sorts as text": (own_order, "_JSONB_KEY", lambda _: b""),
 }

@@ -1,5 +1,6 @@
 """The types of values, keys and bounds, and the fields that a type does not know."""
 
+from collections import deque
 from contextlib import aclosing
 from dataclasses import dataclass, field, make_dataclass
 from datetime import UTC, date, datetime, time
@@ -18,6 +19,8 @@ from hypothesis import strategies as st
 
 import argosy
 import argosy.testing
+from argosy.api import arguments
+from argosy.api.mapping import formats
 from argosy.txn.protocol.counters import COUNTER_MAX, COUNTER_MIN, CborAddition
 
 type Tree = int | list[Tree] | dict[str, Tree]
@@ -37,6 +40,34 @@ class Dog(pydantic.BaseModel):
 class Home(pydantic.BaseModel):
     pet: Cat | Dog
     rooms: dict[str, list["Home"]] = {}
+
+
+class Toy(pydantic.BaseModel):
+    name: str
+
+
+class Basket(pydantic.BaseModel):
+    first: Dog | Toy | None = None
+    others: deque[Dog] = deque()
+    notes: pydantic.JsonValue = None
+
+
+class Gift(pydantic.BaseModel):
+    toys: Toy | dict[str, Toy] | None = None
+    prices: Toy | dict[str, int] | None = None
+
+
+class Renamed(pydantic.BaseModel):
+    color: str
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def rename(cls, plain):
+        return prefer_colour(plain)
+
+
+def prefer_colour(plain):
+    return plain | {"color": plain["colour"]} if "colour" in plain else plain
 
 
 class Login(pydantic.BaseModel):
@@ -137,6 +168,25 @@ def test_a_value_that_would_change_is_refused_and_records_no_codec(db, kind, val
             Home(pet=Cat(bornOn=DAY)),
             {"pet": {"kind": "cat", "born": "2027-03-01", "barks": False}, "rooms": {}},
         ),
+        (
+            Basket,
+            {"first": {"barks": True, "x": 1}},
+            Basket(first=Dog(), notes={"a": [1]}),
+            {"first": {"kind": "dog", "barks": True, "x": 1}, "others": [], "notes": {"a": [1]}},
+        ),
+        (
+            Gift,
+            {"toys": {"name": "a", "x": 1}, "prices": {"a": 1, "b": 2}},
+            Gift(toys=Toy(name="b"), prices={"a": 1}),
+            {"toys": {"name": "b", "x": 1}, "prices": {"a": 1}},
+        ),
+        (
+            Gift,
+            {"toys": {"a": {"name": "a", "x": 1}}},
+            Gift(toys={"a": Toy(name="b")}),
+            {"toys": {"a": {"name": "b", "x": 1}}, "prices": None},
+        ),
+        (Basket, {"others": [{"x": 1}]}, Basket(others=deque([Dog(barks=False)])), argosy.BadInput),
     ],
 )
 def test_a_write_keeps_unknown_fields(db, codec, kind, stored, written, result):
@@ -171,6 +221,47 @@ def test_an_upgrade_renames_and_drops_fields(db):
     assert db.mapping("m")[1] == {"color": "red", "newer": 2}
     with pytest.raises(argosy.BadInput, match="changed"):  # It would apply again at each read.
         db.mapping("cents", int, upgrade=lambda plain: 100 * plain)[1] = 5
+
+
+@pytest.mark.parametrize(("kind", "upgrade"), [(Renamed, None), (Options, prefer_colour)])
+def test_a_write_is_refused_if_a_kept_field_would_override_it(db, kind, upgrade):
+    db.mapping("m")[1] = {"colour": "red"}
+    items = db.mapping("m", kind, upgrade=upgrade)
+    items[1] = items[1]
+    with pytest.raises(argosy.BadInput, match=r"read back changed.*drop those fields"):
+        items[1] = kind(color="blue")
+
+
+def test_a_batch_that_merges_writes_large_values_in_small_transactions(db, monkeypatch):
+    monkeypatch.setattr(arguments, "CHUNK_BYTES", 2_000)
+    db.mapping("m").update({key: {"x": key} for key in range(4)})
+    items, counts = db.mapping("m", Options), []
+    assert items.batch(((key, {"color": "r" * 1_000}) for key, _ in items.items()), counts.append) == 4
+    assert counts == [2, 4] and db.mapping("m")[3] == {"color": "r" * 1_000, "x": 3}
+
+
+def test_a_thread_never_writes_with_the_codec_that_another_is_replacing(db, monkeypatch):
+    db.mapping("m", codec="json")[1] = 0
+    db.mapping("m")[1] = 0  # The connection now knows the codec for handles that name none.
+    items = db.mapping("m", int)
+
+    def write_meanwhile(*arguments):
+        monkeypatch.undo()
+        items[2] = 5
+        return formats.TypedCodec(*arguments)
+
+    monkeypatch.setattr(formats, "TypedCodec", write_meanwhile)
+    items[1] = 5
+    assert [value for _, value in db.scan(prefix=items.prefix)] == [b"5", b"5"]
+
+
+def test_names_of_positions_are_recorded_wherever_a_class_is_used(db):
+    point, turned = (NamedTuple("T", [(name, int) for name in names]) for names in ("xy", "yx"))
+    place, other = (make_dataclass("Place", [("at", each)]) for each in (point, turned))
+    trip = make_dataclass("Trip", [("start", place), ("end", place)])
+    db.mapping("m", trip)[1] = trip(place(point(1, 2)), place(point(3, 4)))
+    with pytest.raises(argosy.DecodeError, match=r"at '\$\.end\.at'"):
+        db.mapping("m", make_dataclass("Trip", [("end", other)]))[1]
 
 
 def test_names_of_positions_can_grow_but_not_change(db):
@@ -265,6 +356,26 @@ def test_a_counter_in_cbor_is_what_the_codec_reads_and_writes(number, data):
     assert not fits or counter.format(number) == cbor2.dumps(number)
     assert counter.parse(cbor2.dumps(number) + b"\x00") is None
     assert counter.parse(data) is None or counter.parse(data) == cbor2.loads(data)
+
+
+@pytest.mark.parametrize(("codec", "kind"), list(product(("cbor", "json"), (Any, int))))
+def test_all_ways_to_add_refuse_the_same_values(db, codec, kind):
+    declared = argosy.DeclaredMapping("m", kind, codec=codec)
+    for stored, ttl in product(("5", True, 5.0, None, COUNTER_MAX, COUNTER_MIN - 1), (None, 600)):
+        db.mapping("m", codec=codec)[1] = stored
+        with pytest.raises(argosy.NotACounter):
+            declared(db).add(1, ttl=ttl)
+        with pytest.raises(argosy.NotACounter), db.transaction() as tx:
+            declared(tx).add(1, ttl=ttl)
+
+
+@pytest.mark.parametrize("codec", ["cbor", "json"])
+def test_an_add_with_a_ttl_to_an_existing_item_is_one_request(db, codec):
+    items = db.mapping("m", int, codec=codec)
+    items.add(1, ttl=600)
+    with db.trace() as trace:
+        assert items.add(1, ttl=600) == 2
+    assert len(trace.requests) == 1
 
 
 @pytest.mark.parametrize("keys", ["a", "az"])

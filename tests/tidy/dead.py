@@ -24,6 +24,7 @@ OUTSIDE = {
     "list_commands": "click calls it",
     "format_commands": "click calls it",
     "serializable": "etcd's clients may send this field, and it changes nothing",
+    **dict.fromkeys(("accepts_gateway_problems", "accepts_time_of_day"), "later fields depend on its position"),
     "start_clock": "trio calls it",
     "deadline_to_sleep_time": "trio calls it",
     "__class__": "assigning it changes an object's class",

@@ -94,7 +94,7 @@ class Rights:
             writable += [prefix_span(_RECORDS + owner), prefix_span(_ATTACHMENTS + owner)]
         self.writable = SpanSet(writable, partial(find_grant, True) if find_grant else None)
         granted = [span for grant in user.grants for span in _spans_of(grant)]
-        readable = [*writable, *granted, *([_ETCD_COMPACTION] if granted else [])]
+        readable = [*writable, *granted, *_descriptions(user.grants), *([_ETCD_COMPACTION] if granted else [])]
         self.readable = SpanSet(readable, partial(find_grant, False) if find_grant else None)
 
     def refused_action(self, access: KeyAccess) -> str:
@@ -148,6 +148,13 @@ def _spans_of(grant: Grant) -> list[Span]:
     escaped = grant.prefix.replace(b"\x01", b"\x01\x02").replace(b"\x00", b"\x01\x01")  # as the names of mappings are
     prefixes = [space + grant.prefix for space in spaces] + [MAPPINGS + escaped, CODEC_RECORDS + escaped]
     return list(map(prefix_span, prefixes))
+
+
+def _descriptions(grants: Iterable[Grant]) -> list[Span]:
+    """Return the descriptions of the mappings whose items a role covers by their bytes. It needs them to read those."""
+    prefixes = [USER_SPACE + each.prefix for each in grants if each.scope == "prefix"]
+    names = [each[len(MAPPINGS) :] for each in prefixes if each.startswith(MAPPINGS) or MAPPINGS.startswith(each)]
+    return [prefix_span(CODEC_RECORDS + each[: each.find(0) + 1 or None]) for each in names]
 
 
 def prefix_span(prefix: bytes) -> Span:

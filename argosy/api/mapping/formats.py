@@ -1,5 +1,6 @@
 """The format of the values of one mapping or queue: their conversion, and its check against the description."""
 
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -115,9 +116,7 @@ class ValueFormat:
         if writing and isinstance(reader, KvTransaction):
             reader.state.require_writable()
         try:
-            found = yield from (database.run(self._extend) if writing else self.record.read(_snapshot_for(reader)))
-        except PermissionDenied:  # A role's prefix may cover the items alone. If not, their own access is refused.
-            found = Description(UNKNOWN_CODEC)
+            found = yield from self._describe(reader, database, writing)
         except OutcomeUnknown as error:  # Its ticket is not that of the caller's write.
             raise Unavailable(f"timed out recording the codec of {self.record.kind} {self.name!r}") from error
         if found is None:
@@ -133,6 +132,19 @@ class ValueFormat:
             checks.clear()
         checks.update(dict.fromkeys(self._checks[: 1 + writing], codec if not self._wanted.codec else self.codec_name))
         self.is_checked(database)
+
+    def _describe(
+        self, reader: KvDatabase | KvTransaction, database: KvDatabase, writing: bool
+    ) -> Coro[Description | None]:
+        """Return the description. A role whose prefix covers only the items can read it, but not add to it."""
+        if writing:
+            with suppress(PermissionDenied):
+                return (yield from database.run(self._extend))
+        with suppress(PermissionDenied):
+            found = yield from self.record.read(_snapshot_for(reader))
+            if found is not None or not writing:
+                return found
+        return Description(UNKNOWN_CODEC)
 
     def _extend(self, transaction: KvTransaction) -> Coro[Description | None]:
         return self.record.extend(self._wanted, transaction, default_codec="cbor")

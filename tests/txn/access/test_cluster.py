@@ -218,6 +218,18 @@ def test_a_prefix_that_covers_only_the_items_of_a_mapping_needs_no_record(cluste
     assert cluster.database.mapping("stock").copy() == {"a": 5, "b": 5}
 
 
+@pytest.mark.parametrize("part", [b"", b"P eu\x00"])
+def test_a_role_that_covers_only_the_items_uses_the_recorded_codec(cluster, part):
+    stock = cluster.database.mapping("stock", codec="json")
+    stock["eu", 1] = 5
+    change(cluster, partial(editing.grant_roles, "nobody", (Grant("write", "prefix", stock.prefix + part),)))
+    limited = database_of(cluster, "nobody")
+    limited.mapping("stock")["eu", 2] = 6
+    assert (limited.mapping("stock")["eu", 1], stock["eu", 2]) == (5, 6)
+    with pytest.raises(argosy.PermissionDenied):
+        limited.set_codec("stock", "cbor")
+
+
 def test_a_bound_is_checked_for_a_role_that_covers_a_part_of_a_mapping(cluster):
     stock = cluster.database.mapping("stock")
     stock.update({("de", "x"): 0, ("eu", 1): 0, ("eu", 2): 0})

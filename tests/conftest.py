@@ -49,7 +49,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
-    from argosy.testing.runner.coverage import resolve_lazy_imports
+    from tests.simulator.runner.coverage import resolve_lazy_imports
 
     resolve_lazy_imports()  # Tests patch many names. The programs that they start keep their imports lazy.
     # Every full collection would visit all modules and test items again.
@@ -140,7 +140,7 @@ def rewrite(request: pytest.FixtureRequest) -> bool:
 @pytest.fixture
 def calm_network(monkeypatch: pytest.MonkeyPatch) -> None:
     """Give the test's simulated clusters a LAN without latency spikes, whatever their seeds."""
-    from argosy.testing.runner import simulation
+    from argosy.testing.sim import builder
     from argosy.testing.sim.network import LAN
 
-    monkeypatch.setattr(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0))
+    monkeypatch.setattr(builder, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0))

@@ -13,10 +13,6 @@ example):
     argosy.testing.run(main, nodes=3, seed=7)                     # `await main(c)`; trio.sleep is simulated too
     argosy.testing.run(main, library="asyncio")                   # the same for an asyncio program
 
-Argosy's own tests derive the faults and the workload from the seed (see docs/internals/testing.md):
-
-    Simulation(seed=8271, workload="bank", seconds=30).run()      # raises Violation if a guarantee is broken
-
 The stores, state machines and clients are the production code, which does no I/O and runs here unchanged. Only the
 clocks, the network and the disks are simulated.
 
@@ -25,23 +21,18 @@ clocks, the network and the disks are simulated.
     async_cluster.py  `AsyncSimulatedCluster`, the async API
     trio_cluster.py   the driver of trio programs
     asyncio_*.py      the driver of asyncio programs, and their event loop
-    sim/              simulated time, network, disks and nodes
-    faults/           the fault schedule, and the code that injects each fault
-    workloads/        client programs that record their histories
-    checkers/         checks of those histories
-    invariants/       checks of the nodes' internal state
-    runner/           the run of one seed, with tracing, shrinking and coverage probes
+    sim/              simulated time, network, disks and nodes, their checks, and the builder of a cluster
+    workloads/        the base class of client programs that check themselves
+    checkers/         the records of their histories, and `Violation`
+
+Argosy's own workloads, fault schedules and checkers are in tests/simulator, and are not installed.
 
 The simulator guarantees the following:
 
 1. The same seed gives the same history, even in another process or under another PYTHONHASHSEED.
 2. Nothing sleeps or reads a real clock. Time advances from one queued event to the next.
-3. A run fails unless, after the last fault, every range accepts a write and every client gets a response within a
-   bounded simulated time.
 
-On a simulated disk, a log record is written completely or not at all. With real files, a crash tears the write in
-progress, and the real log store must discard it. A flipped bit is detected by its checksum at the next start, or by a
-snapshot export. The node then quarantines the affected replicas or, if it cannot start, is replaced.
+On a simulated disk, a log record is written completely or not at all.
 
 Client crashes are not simulated. A transaction's coordinator runs on a node, and nodes do crash.
 """

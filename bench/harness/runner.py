@@ -26,7 +26,7 @@ from argosy.node.drivers.gc_tuning import GcTuner
 from argosy.runtime import remote
 from argosy.runtime.aio.lifetime import connected_runner
 from argosy.runtime.aio.trio import TrioHost
-from argosy.testing.workloads import Workload
+from argosy.testing.workloads.base import Workload
 from argosy.txn.client.database import KvDatabase
 
 WARMUP_SECONDS = 0.5  # Unmeasured time at the start of each run, which fills the range cache.

@@ -1,7 +1,7 @@
 """Benchmark workloads, with the same interface as the simulator's: prepare, step, finish and check.
 
-The workloads in `argosy/testing/workloads` look for anomalies on a few contended keys. These use many keys, and do only
-the checks that cost the client little.
+The workloads in `tests/simulator/workloads` look for anomalies on a few contended keys. These use many keys, and do
+only the checks that cost the client little.
 
 - `keys`: fixed-width numeric keys.
 - `distributions`: the uniform, zipfian and latest key distributions.

@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
-from argosy.testing.checkers.serializability import (
+from tests.simulator.checkers.linearizability import LinearizabilityChecker, RegisterOp
+from tests.simulator.checkers.serializability import (
     ListAppend,
     ListRead,
     ListScan,

@@ -22,8 +22,8 @@ import pytest
 
 import argosy
 from argosy import dbapi
-from argosy.testing.workloads import WORKLOADS
 from tests.docs.examples_support import PAGES, PYTHON_BLOCK, ROOT, SHELL_BLOCK, SQL_BLOCK, pages_with
+from tests.simulator.workloads import WORKLOADS
 
 LIVE_PAGES = ("docs/guide/postgres.md", "docs/guide/tutorial.md")
 LOCAL_CLUSTER = re.compile(r"127\.0\.0\.1:448\d")

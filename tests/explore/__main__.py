@@ -5,7 +5,6 @@ import os
 import sys
 from pathlib import Path
 
-from argosy.testing.runner.trace import enable_trace
 from tests.explore import adding, locked, narrow, plain, shapes
 from tests.explore.campaign import Campaign
 from tests.explore.departures import Schedule, parse_departure
@@ -14,6 +13,7 @@ from tests.explore.play import Play
 from tests.explore.raft_bounds import SEARCHES
 from tests.explore.raft_states import search
 from tests.mutants.mutant import ROOT
+from tests.simulator.runner.trace import enable_trace
 
 
 def main(arguments: list[str]) -> int:

@@ -26,7 +26,7 @@ from tests.mutants.mutant import ROOT
 
 BATCH_SCHEDULES = 16
 GROUP_SHARE = 8  # A group of shapes gets as much time as this many scenarios.
-SOURCES = ("node", "ranges", "txn", "argosy/runtime", "argosy/testing", "tests/explore")
+SOURCES = ("node", "ranges", "txn", "argosy/runtime", "argosy/testing", "tests/simulator", "tests/explore")
 
 
 @dataclass

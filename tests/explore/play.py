@@ -9,16 +9,16 @@ from argosy.node.base.codec import Message, decode
 from argosy.node.protocol.events import RAFT, REPLIES, REQUESTS, Frame
 from argosy.node.protocol.messages import TransferLeader
 from argosy.node.raft.rows import decode_row
-from argosy.testing.checkers.adds import Add, AddChecker
 from argosy.testing.checkers.history import Outcome, Violation
-from argosy.testing.checkers.serializability import SerializabilityChecker
-from argosy.testing.invariants.queue_bounds import check_bounds
 from argosy.testing.sim.network import ConnectionEnd, SimNetwork
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.protocol.config import OPERATION_TIMEOUT_SECONDS
 from tests.explore.departures import DELAY_SECONDS, STALL_SECONDS, Action, Schedule, Sent
 from tests.explore.scripts import Script
 from tests.explore.stage import A1, CALL_SECONDS_MAX, CATALOG, COUNTERS, KEYS, LATENCY_SECONDS, V3, Stage
+from tests.simulator.checkers.adds import Add, AddChecker
+from tests.simulator.checkers.serializability import SerializabilityChecker
+from tests.simulator.invariants.queue_bounds import check_bounds
 
 # No departure begins at the messages that only keep time or find a route.
 ROUTINE = frozenset(

@@ -7,10 +7,8 @@ lock a read of that list. Adds to the counters are judged by a replay of their t
 from typing import Self
 
 from argosy.node.base.coroutine import Coro
-from argosy.testing.checkers import adds
 from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.serializability import Items, ListAppend, ListRead, TxnAttempt, TxnStep
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from argosy.txn.client.attempt.state import TxnState
 from argosy.txn.client.context import Revalidation
 from argosy.txn.client.database import KvDatabase
@@ -24,6 +22,8 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.contention.modes import NO_KEY_UPDATE, Mode
 from argosy.txn.protocol.errors import Aborted, LockTimeout, OutcomeUnknown, OutOfBounds, Unavailable
 from tests.explore.stage import CATALOG, LISTS
+from tests.simulator.checkers import adds
+from tests.simulator.checkers.serializability import Items, ListAppend, ListRead, TxnAttempt, TxnStep
 
 DELETED = 0
 

@@ -9,12 +9,12 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.placement.protocol.config import COOLDOWN_SECONDS
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.testing.controls import _wait_for_replication
-from argosy.testing.invariants.preconditions import PreconditionChecker
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LinkModel
 from argosy.txn.contention.lock_messages import LockKeys
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.gc.collector import led_ranges
+from tests.simulator.invariants.preconditions import PreconditionChecker
+from tests.simulator.runner.simulation import Simulation
 
 # The digit is the node that leads a key's range. A, B and CATALOG hold lists. V holds a number, and takes blind writes.
 A1, B1, V1, A2, B2, V2, A3, B3, V3 = (USER_SPACE + each for each in b"1a 1b 1v 2a 2b 2v 3a 3b 3v".split())

@@ -15,11 +15,11 @@ from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClu
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.ranges.placement.protocol.rules import PlacementRule, SetPlacementRule
 from argosy.runtime import remote
-from argosy.testing.invariants.convergence import run_full_gc
 from argosy.txn.protocol.replies import PrewriteResponse, StartTsTooOld
 from argosy.txn.requests.read import CheckTxnStatus
 from argosy.txn.requests.write import Prewrite
 from tests.live.cluster_support import Writer, wait_for_progress
+from tests.simulator.invariants.convergence import run_full_gc
 
 ROWS = {b"%04d" % number: b"value %d" % number for number in range(1000)}
 SURVIVOR, RETURNING = 2, 1

@@ -2,7 +2,6 @@
 
 import hypothesis
 
-from argosy.testing.runner.simulation import Simulation
 from tests.ranges.support import goal_checks
 from tests.simulator import (
     deadline_scenarios,
@@ -21,6 +20,7 @@ from tests.simulator import (
 )
 from tests.simulator.faults import test_grants, test_relays
 from tests.simulator.replication import test_steady, test_waves
+from tests.simulator.runner.simulation import Simulation
 from tests.simulator.storage import test_collection, test_ownership, test_sampling, test_slow_reads
 from tests.txn.etcd.lock_workload import FreeLockWorkload
 from tests.txn.evaluation import test_blocks

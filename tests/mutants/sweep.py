@@ -71,8 +71,8 @@ def _failure(seed: int, workload: str, files: bool) -> str:
 
 
 def _simulate(seed: int, workload: str, files: bool) -> None:
-    from argosy.testing.runner.simulation import Simulation
-    from argosy.testing.workloads import WORKLOADS
+    from tests.simulator.runner.simulation import Simulation
+    from tests.simulator.workloads import WORKLOADS
 
     if workload in WORKLOADS:
         Simulation(seed, workload, files=files).run()

@@ -10,11 +10,11 @@ from subprocess import CompletedProcess
 
 import pytest
 
-from argosy.testing.workloads import WORKLOADS
 from tests.explore import forking, raft_bounds, shapes
 from tests.mutants import __main__, sample, seeds, sweep
 from tests.mutants.mutant import EXPLORE, LISTS, ROOT, TEST, Mutant, listed, plant
 from tests.mutants.scenarios import SCENARIOS
+from tests.simulator.workloads import WORKLOADS
 
 MUTANTS = [mutant for part in LISTS for mutant in listed(part)]
 
@@ -77,7 +77,7 @@ def test_unknown_mutant_name_is_rejected(monkeypatch):
 
 
 def test_attribute_error_does_not_count_as_a_detection(monkeypatch):
-    monkeypatch.setattr("argosy.testing.runner.simulation.Simulation", lambda *_, **__: None)
+    monkeypatch.setattr("tests.simulator.runner.simulation.Simulation", lambda *_, **__: None)
     with pytest.raises(AttributeError):
         sweep.sweep(60, ["bank"], False)
 

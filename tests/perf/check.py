@@ -1,6 +1,6 @@
 """`python -m tests.perf check`: a self-checking workload on real nodes, one of which can be killed and restarted.
 
-The workloads are those of the simulator (`argosy/testing/workloads`). All clients run in one trio loop and read this
+The workloads are those of the simulator (`tests/simulator/workloads`). All clients run in one trio loop and read this
 process's clock, so their histories share one real-time order.
 """
 
@@ -22,7 +22,7 @@ from argosy.bench.command.output import run_and_print
 from argosy.bench.harness.cluster import ProcessCluster
 from argosy.bench.harness.runner import loaded, running_clients
 from argosy.ranges.base.keys import MIN_KEY
-from argosy.testing.workloads import WORKLOADS, Workload
+from tests.simulator.workloads import WORKLOADS, Workload
 
 SPLITS = 3  # Splits, spread evenly over the workload's keys.
 KILL_AT_FRACTION = 1 / 3  # Fraction of the run.

@@ -7,11 +7,11 @@ from typing import Any
 import click
 
 from argosy.cli.support.options import StrictFloatRange
-from argosy.testing.runner.trace import enable_trace
-from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation, variation_options
 from tests.simulator.failure_report import SHRINK_SECONDS, TRACE_TAIL_LINES, report_failure
+from tests.simulator.runner.trace import enable_trace
 from tests.simulator.runs import DEFAULT_SECONDS, FURTHER_WORKLOADS, RunConfig
+from tests.simulator.workloads import WORKLOADS
 
 
 class FaultIndexes(click.ParamType):

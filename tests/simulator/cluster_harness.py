@@ -7,11 +7,11 @@ from typing import Any
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.messages import SetPdVoters
-from argosy.testing.faults.context import FaultContext
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
 from argosy.testing.sim.network import LAN
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+from tests.simulator.injectors.context import FaultContext
+from tests.simulator.runner.simulation import Simulation
 
 RANGE_ID = 1
 

@@ -9,9 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 from tempfile import gettempdir
 
-from argosy.testing.faults.schedule import generate_schedule
-from argosy.testing.runner.shrink import shrink
-from argosy.testing.runner.trace import describe_replicas, enable_trace
+from tests.simulator.injectors.schedule import generate_schedule
+from tests.simulator.runner.shrink import shrink
+from tests.simulator.runner.trace import describe_replicas, enable_trace
 from tests.simulator.runs import RunConfig, RunFailure
 
 TRACE_TAIL_LINES = 40

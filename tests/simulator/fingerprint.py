@@ -9,9 +9,9 @@ import re
 import sys
 from pathlib import Path
 
-from argosy.testing.runner.trace import enable_trace
-from argosy.testing.workloads import WORKLOADS
+from tests.simulator.runner.trace import enable_trace
 from tests.simulator.runs import RunConfig
+from tests.simulator.workloads import WORKLOADS
 
 FIRST_SEED = 100
 SECONDS = 12.0

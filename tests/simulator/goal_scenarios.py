@@ -9,10 +9,10 @@ from argosy.ranges.placement.protocol.config import SCHEDULE_INTERVAL_SECONDS, S
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
-from argosy.testing.invariants.rules import check_rules_met
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
-from argosy.testing.workloads.sql.connections import Gateways, query
+from tests.simulator.invariants.rules import check_rules_met
 from tests.simulator.rule_scenarios import EAST, RULE, START, ask, require
+from tests.simulator.workloads.sql.connections import Gateways, query
 from tests.simulator.zone_scenarios import ZonedCluster
 
 

@@ -11,7 +11,7 @@ from argosy.ranges.base.keys import COORDINATION_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.admin import ListRanges, MoveReplica
 from argosy.ranges.placement.protocol.messages import SetPdVoters
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.testing.sim.network import LAN
 from argosy.txn.leases.records import RECORDS_END, RECORDS_START, record_key
 from tests.txn.leases.support import internal_rows
@@ -136,7 +136,7 @@ class Scenario:
 
 def bound_lateness(seed):
     with (
-        patch.multiple(simulation, random_link_model=lambda _: LAN, SLOWNESS=(1.0,)),
+        patch.multiple(builder, random_link_model=lambda _: LAN, SLOWNESS=(1.0,)),
         argosy.testing.cluster(nodes=5, seed=seed, network="random") as cluster,
     ):
         Scenario(cluster, seed).run()

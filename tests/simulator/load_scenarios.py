@@ -15,12 +15,12 @@ from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
 from argosy.testing.sim.zones import ZoneLayout
-from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.sql.connections import Gateways, query
 
 CLIENTS = 8  # These send their requests at the same instants, so that they share steps and the run is cheap.
 PERIOD_SECONDS = 0.05

@@ -17,8 +17,6 @@ from argosy.ranges.placement.protocol.messages import AllocateGroup, PutDescript
 from argosy.ranges.placement.protocol.rules import RemovePlacementRule, SetPlacementRule
 from argosy.ranges.state.merge import PrepareMerge
 from argosy.ranges.state.split import Split
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.invariants.rules import check_rules_met
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.protocol.errors import OPERATION_ERRORS
@@ -27,6 +25,8 @@ from argosy.txn.requests.large import BeginLargeTxn, LargePrewrite
 from argosy.txn.requests.read import ReadRequest
 from argosy.txn.requests.resolve import ResolveIntents
 from argosy.txn.requests.write import Prewrite
+from tests.simulator.invariants.convergence import run_full_gc
+from tests.simulator.invariants.rules import check_rules_met
 from tests.simulator.rule_scenarios import RULE, START, ask, require
 from tests.simulator.zone_scenarios import ZonedCluster
 

@@ -5,12 +5,12 @@ from functools import partial
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import MoveReplica
 from argosy.ranges.placement.protocol.messages import SetPdVoters
-from argosy.testing.invariants.spread import groups
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as
 from argosy.txn.protocol.errors import OPERATION_ERRORS, Unavailable
+from tests.simulator.invariants.spread import groups
 from tests.simulator.zone_scenarios import KEYS, ZonedCluster
 from tests.txn.access.support import RULES
 

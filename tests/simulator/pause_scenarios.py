@@ -8,13 +8,14 @@ from argosy.node.base.config import PD_GROUP_ID, NodeSettings
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader
-from argosy.testing.runner.simulation import EAGER_RELAY_LIMITS, SimClient, Simulation
+from argosy.testing.sim.builder import SimClient
 from argosy.testing.sim.cluster import SimNode
 from argosy.testing.sim.network import LinkModel
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.locks.user_keys import get_for_update
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
+from tests.simulator.runner.simulation import EAGER_RELAY_LIMITS, Simulation
 
 EVEN = LinkModel("even", (0.0003, 0.0003), 1.0, 0.0, 0.0, 1.0)
 THINK_SECONDS = 0.05  # between the reads of a transaction and its commit

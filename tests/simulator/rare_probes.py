@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from argosy.testing.runner.coverage import measure_coverage
-from argosy.testing.runner.coverage_points import PROBES
+from tests.simulator.runner.coverage import measure_coverage
+from tests.simulator.runner.coverage_points import PROBES
 
 ROOT = Path(__file__).parents[2]
 PROBES_OF_TEST = {

@@ -15,10 +15,10 @@ from argosy.ranges.placement.protocol.rules import (
     SetPlacementRule,
 )
 from argosy.testing.checkers.history import Violation
-from argosy.testing.invariants.rest import check_rest
-from argosy.testing.invariants.rules import check_rules_met
-from argosy.testing.invariants.spread import groups
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
+from tests.simulator.invariants.rest import check_rest
+from tests.simulator.invariants.rules import check_rules_met
+from tests.simulator.invariants.spread import groups
 from tests.simulator.zone_scenarios import DEAD_SECONDS, ZonedCluster
 
 START = USER_SPACE + b"p"

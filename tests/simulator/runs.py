@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from argosy.testing.faults.schedule import generate_schedule
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.zones import random_layout
-from argosy.testing.workloads.fairness import FairnessWorkload
 from argosy.txn.protocol.config import TXN_LIVENESS_SECONDS
 from tests.shortcuts.selection import AuditFailed
 from tests.shortcuts.variation import RELEASED, Variation
+from tests.simulator.injectors.schedule import generate_schedule
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.fairness import FairnessWorkload
 
 DEFAULT_SECONDS = 30.0
 # These workloads need larger tiny limits: a long key counts as many, and etcd's keys have no large transactions.
@@ -60,7 +60,7 @@ class RunConfig:
             if (
                 tiny
             ):  # Impatient nodes abort a large transaction between two heartbeats, and now all clients have those.
-                patch.setattr("argosy.testing.runner.simulation.INTENT_WAIT_SECONDS", (TXN_LIVENESS_SECONDS,))
+                patch.setattr("argosy.testing.sim.builder.INTENT_WAIT_SECONDS", (TXN_LIVENESS_SECONDS,))
             yield
 
     def create_simulation(self) -> Simulation:

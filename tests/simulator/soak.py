@@ -1,6 +1,6 @@
 """The soak test, which runs a fixed number of fresh seeds on all cores.
 
-It fails on a violation, or if a coverage probe (argosy/testing/runner/coverage_points.py) is not reached.
+It fails on a violation, or if a coverage probe (tests/simulator/runner/coverage_points.py) is not reached.
 """
 
 import os
@@ -23,14 +23,14 @@ import click
 from rich.console import Console
 
 from argosy.cli.support.options import StrictFloatRange
-from argosy.testing.faults.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
-from argosy.testing.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
-from argosy.testing.runner.coverage_points import PROBES
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
 from tests.simulator import rare_probes
+from tests.simulator.injectors.schedule import FAULT_WEIGHTS, ZONE_INJECTORS
+from tests.simulator.runner.coverage import CompiledCodeError, CoverageProbe, measure_coverage
+from tests.simulator.runner.coverage_points import PROBES
+from tests.simulator.runner.simulation import Simulation
 from tests.simulator.runs import DEFAULT_SECONDS, FURTHER_WORKLOADS, RunConfig, RunFailure
+from tests.simulator.workloads import WORKLOADS
 
 LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long runs in turn.
 LONG_FACTOR = 10

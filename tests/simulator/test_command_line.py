@@ -6,12 +6,12 @@ import pytest
 from click.testing import CliRunner
 
 from argosy.testing.checkers.history import Violation
-from argosy.testing.faults.nemesis import FAULT_INJECTORS
-from argosy.testing.faults.schedule import generate_schedule
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.runner.trace import FRAME_FAULT_DESCRIPTIONS, enable_trace
 from tests.shortcuts.variation import Variation
 from tests.simulator.__main__ import main
+from tests.simulator.injectors.nemesis import FAULT_INJECTORS
+from tests.simulator.injectors.schedule import generate_schedule
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.runner.trace import FRAME_FAULT_DESCRIPTIONS, enable_trace
 from tests.simulator.runs import RunConfig, run_simulation
 
 SEED, SECONDS = 8, 6.0
@@ -36,7 +36,7 @@ def failing_schedule(monkeypatch, tmp_path):
         if fault == second and (self, first) in injected:
             raise Violation(f"{self._cluster.world.now} s and b'bytes' vary")
 
-    monkeypatch.setattr("argosy.testing.faults.nemesis.Nemesis._inject", inject)
+    monkeypatch.setattr("tests.simulator.injectors.nemesis.Nemesis._inject", inject)
     return tmp_path
 
 

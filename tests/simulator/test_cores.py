@@ -5,8 +5,8 @@ import pytest
 from argosy.node.protocol.ports import NodeIdentity
 from argosy.ranges.placement.protocol.config import FIRST_STORE_LABEL
 from argosy.ranges.placement.protocol.messages import JoinCluster
-from argosy.testing.faults import membership
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder, membership
+from tests.simulator.runner import simulation
 
 
 def labels(node):
@@ -19,5 +19,5 @@ def test_guarantees_hold_under_faults(seed, monkeypatch):
         return JoinCluster(token, address, labels(int(token.rstrip(b"\0"))), versions)
 
     monkeypatch.setattr(membership, "JoinCluster", join)
-    monkeypatch.setattr(simulation, "NodeIdentity", lambda *fields: NodeIdentity(*fields[:4], labels(fields[1])))
+    monkeypatch.setattr(builder, "NodeIdentity", lambda *fields: NodeIdentity(*fields[:4], labels(fields[1])))
     simulation.Simulation(seed, "bank", 20.0, 6).run()

@@ -7,11 +7,11 @@ from collections import Counter
 
 import pytest
 
-from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.reads import count as count_module
 from argosy.txn.evaluation import blocks
 from argosy.txn.evaluation import read as read_evaluation
 from tests.simulator.counts_support import CountWorkload
+from tests.simulator.runner.simulation import Simulation
 
 SEEDS = range(6)
 

@@ -12,11 +12,11 @@ from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.databases import resolve_database
 from argosy.sql.storage.key_encoding import CATALOGS_PREFIX, DROPPED_PREFIX, prefix_end, table_prefix
 from argosy.testing.checkers.history import Violation
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+from tests.simulator.invariants.convergence import run_full_gc
+from tests.simulator.runner.simulation import Simulation
 from tests.sql.support.postgres_client import simple_query
 
 NAMES = ("left", "right")

@@ -5,9 +5,10 @@ The workload is not in `WORKLOADS`, but in `tests/simulator/runs.py:FURTHER_WORK
 
 import pytest
 
-from argosy.testing.runner import simulation
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.fairness import MIXES, FairnessWorkload
+from argosy.testing.sim import builder
+from tests.simulator.runner import simulation
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.fairness import MIXES, FairnessWorkload
 
 SEEDS = [0, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 6)]]
 
@@ -17,7 +18,7 @@ SEEDS = [0, *[pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 6)
 @pytest.mark.usefixtures("calm_network")
 def test_holders_and_plain_writes_succeed_without_faults(mix, seed, monkeypatch):
     monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0)
-    monkeypatch.setattr(simulation, "INTENT_WAIT_SECONDS", simulation.INTENT_WAIT_SECONDS[:1])
+    monkeypatch.setattr(builder, "INTENT_WAIT_SECONDS", builder.INTENT_WAIT_SECONDS[:1])
     seconds = 5.0 if mix == "locks" else 15.0  # Without slow updates, a second has far more operations.
     run = Simulation(seed, FairnessWorkload, seconds, nodes=3, clients=6, faults=(), ranges=2, large=False)
     run.workload.is_calm, run.workload.mix = True, MIXES[mix]

@@ -14,12 +14,12 @@ from argosy.ranges.base.config import OWED_KEYS_MAX
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.state import owed_reads
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol.replies import PrewriteResponse, ReadResponse
 from argosy.txn.requests.get import GetRequest
 from argosy.txn.requests.write import Prewrite
+from tests.simulator.runner.simulation import Simulation
 
 
 class GetWorkload(Workload):

@@ -7,9 +7,9 @@ from unittest.mock import patch
 import pytest
 
 from argosy.node.base.coroutine import Spawn
-from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.commit import large
 from argosy.txn.protocol.errors import Unavailable
+from tests.simulator.runner.simulation import Simulation
 
 
 def run_with_races(seed, seconds=20.0):

@@ -14,14 +14,14 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.catalog import all_tables
 from argosy.testing.checkers.history import Violation
 from argosy.testing.controls import ReadyCluster
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.testing.sim.network import LinkModel
-from argosy.testing.workloads.sql.connections import query
 from argosy.txn.client.interception import intercept
 from argosy.txn.client.locks import held, locker
 from argosy.txn.contention import handover
 from argosy.txn.contention.lock_messages import LOCK_SECONDS, LockKeys
 from argosy.txn.protocol.errors import Aborted
+from tests.simulator.workloads.sql.connections import query
 from tests.sql.support.interleavings import END_SECONDS, SimulatedConnections, read_scripts, run_script
 
 SCRIPTS = read_scripts(Path(__file__).with_name("lock_order.txt"))
@@ -34,7 +34,7 @@ class ShardedTable:
 
     def __init__(self, seed, ranges=6):
         link = LinkModel("even", (ROUND_TRIP / 2,) * 2, 0.01, 0, 0, 1)
-        with patch.object(simulation, "random_link_model", lambda _: link):
+        with patch.object(builder, "random_link_model", lambda _: link):
             self.cluster = cluster = ReadyCluster(3, seed)
         self.connections = SimulatedConnections(cluster)
         self.sql("a", "CREATE TABLE s (id int PRIMARY KEY, due int UNIQUE, n int)")

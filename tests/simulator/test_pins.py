@@ -5,9 +5,9 @@ from collections import Counter
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.sql.storage.key_encoding import VERSION_KEY
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.reads.pinned import PinnedKey
+from tests.simulator.runner.simulation import Simulation
 
 SEEDS = range(3)
 

@@ -16,9 +16,9 @@ from argosy.sql.session.transactions.attempts import ON_COMMIT, Transaction
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.sql.storage.key_encoding import PRIMARY_INDEX_ID, encode_tuple, index_prefix
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+from tests.simulator.runner.simulation import Simulation
 from tests.sql.support.postgres_client import simple_query
 
 SEEDS = range(3)

@@ -2,13 +2,14 @@
 
 import pytest
 
-from argosy.testing.faults.schedule import generate_schedule
-from argosy.testing.runner import simulation
-from argosy.testing.workloads.sql.row_locks import CONSTRAINT_STATES, UNRELATED_CHANGES, RowLockWorkload
+from argosy.testing.sim import builder
 from argosy.txn.client.context import DEFAULT_LIMITS
 from argosy.txn.client.locks.held import HeldLocks
 from argosy.txn.contention import service
 from argosy.txn.contention.room import LOCKS_MAX
+from tests.simulator.injectors.schedule import generate_schedule
+from tests.simulator.runner import simulation
+from tests.simulator.workloads.sql.row_locks import CONSTRAINT_STATES, UNRELATED_CHANGES, RowLockWorkload
 
 BALANCING = dict.fromkeys(("split", "merge", "move leader", "move replica"), 1)
 
@@ -33,7 +34,7 @@ class HealthyWorkload(RowLockWorkload):
 def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     monkeypatch.setattr(simulation, "generate_schedule", lambda *given: generate_schedule(*given, BALANCING))
     monkeypatch.setattr(simulation, "SHORT_RETENTION_PROBABILITY", 0.0)
-    monkeypatch.setattr(simulation, "DEADLINE_SECONDS", (10.0,))
+    monkeypatch.setattr(builder, "DEADLINE_SECONDS", (10.0,))
     totals = simulation.Simulation(seed, HealthyWorkload, nodes=4, ranges=4, seconds=40.0).run().totals()
     assert totals["committed"] > 100
     assert sum(totals.get(each, 0) for each in ("AdminSplit", "AdminMerge", "MoveLeader", "MoveReplica")) > 5

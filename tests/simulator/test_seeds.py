@@ -11,12 +11,12 @@ import sys
 
 import pytest
 
-from argosy.testing.runner.coverage import measure_coverage
-from argosy.testing.runner.coverage_points import PROBES
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads import WORKLOADS
 from tests.shortcuts.variation import Variation
+from tests.simulator.runner.coverage import measure_coverage
+from tests.simulator.runner.coverage_points import PROBES
+from tests.simulator.runner.simulation import Simulation
 from tests.simulator.runs import DEFAULT_SECONDS, RunConfig
+from tests.simulator.workloads import WORKLOADS
 
 SEEDS = 4  # Seeds for a workload that exercises one feature. The general workloads get more, unless they are slow.
 SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "registers", "sets"), 15) | {

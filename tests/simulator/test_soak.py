@@ -7,14 +7,13 @@ import pytest
 from argosy.node.raft import candidate, core, leader
 from argosy.node.raft import messages as m
 from argosy.node.raft.log import RaftLog
-from argosy.testing.faults.schedule import FAULT_WEIGHTS
-from argosy.testing.runner.coverage import CoverageProbe, measure_coverage
-from argosy.testing.runner.coverage_points import PROBES, RARE_PROBE_HOURS
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.runner.trace import enable_trace
-from argosy.testing.workloads import WORKLOADS
 from argosy.txn.coordinator.intent_resolver import IntentResolver
+from tests.simulator.injectors.schedule import FAULT_WEIGHTS
 from tests.simulator.rare_probes import DIRECTED_PROBES, PROBES_OF_TEST, ROOT
+from tests.simulator.runner.coverage import CoverageProbe, measure_coverage
+from tests.simulator.runner.coverage_points import PROBES, RARE_PROBE_HOURS
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.runner.trace import enable_trace
 from tests.simulator.runs import RunConfig
 from tests.simulator.soak import (
     FILES_EVERY,
@@ -31,6 +30,7 @@ from tests.simulator.soak import (
     further_runs,
     generate_runs,
 )
+from tests.simulator.workloads import WORKLOADS
 
 SECONDS = 3.0
 

@@ -10,12 +10,12 @@ from argosy.node.base.config import NodeSettings
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, ListNodes
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS
-from argosy.testing.invariants.rest import check_rest, recent_changes
-from argosy.testing.invariants.spread import groups
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN, Slowdown
 from argosy.testing.sim.zones import random_layout
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
+from tests.simulator.invariants.rest import check_rest, recent_changes
+from tests.simulator.invariants.spread import groups
+from tests.simulator.runner.simulation import Simulation
 
 MIB = 1 << 20
 RANGES = 6

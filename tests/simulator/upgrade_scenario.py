@@ -13,7 +13,7 @@ from argosy.node.protocol.versions import CLUSTER_VERSIONS, VersionRange, incomp
 from argosy.ranges.placement.protocol.requests import PdCommand
 from argosy.ranges.placement.protocol.upgrade import FinalizeUpgrade, HoldUpgrade
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
+from tests.simulator.runner.simulation import Simulation
 
 OLD, NEW = CLUSTER_VERSIONS, VersionRange(CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.highest + 1)
 SECONDS = 14.0

@@ -8,11 +8,11 @@ from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus,
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
 from argosy.ranges.placement.protocol.messages import NEW_CLUSTER_SETTINGS, SetLeaderPreferences, SetPdVoters
 from argosy.testing.checkers.history import Violation
-from argosy.testing.invariants.spread import check_spread, groups, misplaced_groups, shared_pairs
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
 from argosy.testing.sim.zones import ZoneLayout, parse_sites, random_layout
+from tests.simulator.invariants.spread import check_spread, groups, misplaced_groups, shared_pairs
 from tests.simulator.load_scenarios import LoadedCluster
+from tests.simulator.runner.simulation import Simulation
 
 KEYS = [b"%d" % number for number in range(6)]
 SETTLE_SECONDS = 20.0

@@ -8,7 +8,7 @@ import click
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from argosy.ranges.base.config import VALUE_BYTES_MAX
-from argosy.testing.invariants.convergence import run_full_gc
+from tests.simulator.invariants.convergence import run_full_gc
 from tests.stress.memory import Meter
 
 NODES = 3

@@ -142,7 +142,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/storage/log/store.py",
         "node/transport/resolver.py",
         "node/drivers/*",
-        "argosy/testing/sim/real_log_store.py",
     ),
     "multiprocessing": ("argosy/gateway/postgres/slow_matches.py",),
     "concurrent": (
@@ -166,7 +165,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/base/child_process.py",
         "node/storage/state/writer_process.py",
         "node/base/interrupts.py",
-        "argosy/testing/sim/real_state_store.py",
         "argosy/gateway/*/child.py",
         "argosy/gateway/postgres/preemption.py",
         SHELL,
@@ -192,7 +190,6 @@ OWNERS: dict[str, tuple[str, ...]] = {
         "node/base/codec.py",
         "txn/client/reads/past.py",
         "sql_lite_frontend/session/transactions/machine.py",
-        "argosy/testing/workloads/sql/undo.py",
         "argosy/api/transaction_base.py",
         "argosy/api/backup_methods.py",
         "argosy/backup/*",

@@ -13,7 +13,7 @@ get_model.py          the timestamps at which the MVCC model checks the gets tha
 mvcc_model.py         a reference model that checks every read and commit against the applied versions
 clearing_model.py     its check of the rows that vanish with a dropped table
 summaries.py          the check of each replica's summary against its rows
-real_files.py         data directories for runs with real files
-real_log_store.py     the real log store, compared with the simulated one
-real_state_store.py   the real state store, compared with the simulated one
+durability_leases.py  checks that votes and acknowledgements are durable when sent, and that leases never overlap
+membership.py         joins, decommissioning and the cluster settings
+builder.py            `ClusterBuilder`, which assembles and bootstraps a cluster and its clients
 """

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, Protocol
 
 from argosy.node.base.errors import DiskError
 from argosy.node.base.terminal import format_groups
@@ -18,11 +18,10 @@ from argosy.ranges.base.keys import SYSTEM_SPACE
 from argosy.ranges.placement.recovery.quarantine import affected_groups
 from argosy.runtime.addresses import NodeAddresses
 from argosy.testing.checkers.history import Violation
-from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, SimDisk
+from argosy.testing.sim.disk import DISK_CAPACITY_BYTES, CorruptBytes, DiskLatency, SimDisk
 from argosy.testing.sim.hardware import Hardware, random_hardware
 from argosy.testing.sim.raft_safety import CheckedLogStore, CheckedStateStore, RaftSafetyChecker
 from argosy.testing.sim.world import SimProcess, SimWorld
-lazy from argosy.testing.sim.real_files import RealFiles
 
 SYNC_SECONDS = (0.0003, 0.002)
 FLUSH_SECONDS = (0.005, 0.1)
@@ -35,6 +34,24 @@ REPLICA_COMPARE_SECONDS = 2.0  # interval between comparisons of all replicas
 StoreFactory = Callable[["SimNode"], Any]
 StepObserver = Callable[["SimNode", Sequence[Any]], None]
 """A callback that runs after each step of a node, before its effects, with the replicas that may have changed."""
+
+
+class NodeFiles(Protocol):
+    """Real files, which take the place of the nodes' in-memory stores."""
+
+    def open(
+        self, node: "SimNode", sync_latency: DiskLatency, flush_latency: DiskLatency
+    ) -> tuple[CheckedLogStore, CheckedStateStore]:
+        """Open a node's log store and state store. Raises `DiskError` if they are corrupt."""
+        ...
+
+    def close_node(self, node: "SimNode") -> None:
+        """Close the stores of a stopped node."""
+        ...
+
+    def flip_random_bit(self, node: "SimNode", pick: Callable[[int], int]) -> str:
+        """Flip a stored bit of a stopped node. Returns the location, or "" if nothing is stored."""
+        ...
 
 
 class SimNode(SimProcess):
@@ -338,7 +355,7 @@ class SimCluster:
         self.build_store = build_store
         self.safety = RaftSafetyChecker()
         self.memtable_flush_seconds = Random(f"generations of {world.seed}").choice(MEMTABLE_FLUSH_SECONDS)
-        self.files: RealFiles | None = None  # set if the nodes use the real log and state stores
+        self.files: NodeFiles | None = None  # set if the nodes use the real log and state stores
         self.nodes: list[SimNode] = []
         self.vacant_labels: list[tuple[tuple[str, str], ...]] = []  # those of lost nodes, for their replacements
         self.client_names: list[str] = []  # names of the processes that are not nodes

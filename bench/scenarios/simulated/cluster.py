@@ -40,9 +40,9 @@ from argosy.ranges.placement.scheduler.cluster_view import ClusterView
 from argosy.ranges.state.state_machine import RangeState
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.wiring import bootstrap_data, build_store
-from argosy.testing.faults.membership import MembershipAdmin
-from argosy.testing.runner.simulation import CLUSTER_ID, SimClient
+from argosy.testing.sim.builder import CLUSTER_ID, SimClient
 from argosy.testing.sim.cluster import SimCluster, SimNode
+from argosy.testing.sim.membership import MembershipAdmin
 from argosy.testing.sim.network import LinkModel, frame_bytes
 from argosy.testing.sim.world import CLOCK_RATE_ERROR, SimWorld
 from argosy.txn.client.database import KvDatabase

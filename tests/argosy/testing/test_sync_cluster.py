@@ -280,7 +280,7 @@ def test_cluster_function_is_not_shadowed_by_a_module():
 
 @pytest.mark.parametrize("link", [WAN, JITTERY, LinkModel("even", (0.001, 0.001), 0.0, 0.0, 0.0, 1.0)])
 def test_calm_network_replaces_only_the_slow_links(link, monkeypatch):
-    monkeypatch.setattr("argosy.testing.runner.simulation.random_link_model", lambda _: link)
+    monkeypatch.setattr("argosy.testing.sim.builder.random_link_model", lambda _: link)
     with argosy.testing.cluster(nodes=1) as c:
         assert c._ready_cluster.world.network.link_model is (link if link.name == "even" else LAN)
 

@@ -11,7 +11,7 @@ from argosy.bench.workloads.keys import numeric_key, split_keys
 from argosy.bench.workloads.transfers import INITIAL_BALANCE, TransferWorkload, account_key
 from argosy.bench.workloads.ycsb import MIXES, RecordTracker, YcsbWorkload, record_value
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
+from tests.simulator.runner.simulation import Simulation
 
 DRAWS = 20_000
 

@@ -16,12 +16,12 @@ from argosy.ranges.base.timestamp import LOGICAL_BITS
 from argosy.ranges.state.version_rows import (
     VERSION_VALUE,
 )
-from argosy.testing.checkers.etcd import EventHistory, EventLog, RevisionOp, check_real_time_order
 from argosy.testing.checkers.history import Outcome
-from argosy.testing.checkers.linearizability import LinearizabilityChecker, RegisterOp
 from argosy.txn.etcd.model import Event, KeyValue, WatchResponse
 from argosy.txn.etcd.rows import pack
 from tests.live.etcd.grpc_client import GrpcClient, GrpcError
+from tests.simulator.checkers.etcd import EventHistory, EventLog, RevisionOp, check_real_time_order
+from tests.simulator.checkers.linearizability import LinearizabilityChecker, RegisterOp
 
 KEYS = [b"k%d" % number for number in range(8)]
 ALL_KEYS = {"key": b"k", "range_end": b"l"}

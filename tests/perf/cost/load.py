@@ -14,8 +14,8 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import MIN_KEY, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus, ListRanges, MoveLeader
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.testing.faults.membership import MembershipAdmin
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
+from argosy.testing.sim.membership import MembershipAdmin
 from tests.perf.cost.calls import count_calls
 from tests.perf.cost.meter import SEED, start_cluster
 

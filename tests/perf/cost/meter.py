@@ -14,7 +14,7 @@ from argosy.node.raftstore.store import Store
 from argosy.ranges.placement.protocol.messages import ClusterSettings
 from argosy.runtime.addresses import SavedAddresses
 from argosy.runtime.wiring import bootstrap_data, build_store
-from argosy.testing.runner.simulation import CLUSTER_ID, SimClient
+from argosy.testing.sim.builder import CLUSTER_ID, SimClient
 from argosy.testing.sim.cluster import SimCluster, SimNode
 from argosy.testing.sim.world import SimWorld
 from tests.perf.cost.calls import count_calls

@@ -15,15 +15,15 @@ from argosy.sql.storage import key_encoding as keys
 from argosy.sql.storage.catalog import Schema
 from argosy.sql.storage.catalog_writes import FIRST_TABLE_ID
 from argosy.testing.checkers.history import Outcome, Violation
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.runner.simulation import GC_TIMEOUT_SECONDS, Simulation
 from argosy.testing.workloads.base import Workload
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, query
 from argosy.txn.access import editing
 from argosy.txn.access.acting import act_as, act_in_sql
 from argosy.txn.access.privileges import records_prefix
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import PermissionDenied
+from tests.simulator.invariants.convergence import run_full_gc
+from tests.simulator.runner.simulation import GC_TIMEOUT_SECONDS, Simulation
+from tests.simulator.workloads.sql.connections import TRANSIENT_STATES, Gateways, query
 
 TABLES = ("a", "b", "c", "d")
 SECURED_TABLE = "b"  # It keeps its grant, and row-level security denies its rows.

@@ -15,8 +15,6 @@ from argosy.node.raft.rows import encode_row
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.routing.router import Router
 from argosy.testing.controls import split_at
-from argosy.testing.faults import network as network_faults
-from argosy.testing.faults.context import FaultContext
 from argosy.testing.sim.network import (
     DUPLICATED,
     ENTRIES_DROPPED,
@@ -37,6 +35,8 @@ from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.replies import PrewriteResponse, TimestampPushed
 from tests.argosy.testing.sim.world_support import ScriptedProcess, connected_pair, send
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.injectors import network as network_faults
+from tests.simulator.injectors.context import FaultContext
 
 
 @pytest.fixture

@@ -12,12 +12,12 @@ from argosy.node.raft.messages import ChangeMembership
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetSettings
 from argosy.testing.checkers.history import Violation
 from argosy.testing.controls import ReadyCluster
-from argosy.testing.faults import disk
-from argosy.testing.faults import node as node_faults
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import FLUSH_SECONDS, SimNode
 from argosy.testing.sim.world import CLOCK_RATE_ERROR_LARGE
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.injectors import disk
+from tests.simulator.injectors import node as node_faults
+from tests.simulator.runner.simulation import Simulation
 
 
 @pytest.fixture

@@ -13,9 +13,10 @@ from argosy.node.raftstore.proxy import ProxyRequest
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
 from argosy.runtime import wiring
 from argosy.runtime.monitoring.messages import GetNodeMetrics
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.txn.requests.conditional import Add
 from argosy.txn.requests.get import GetRequest
+from tests.simulator.runner import simulation
 
 KEY = b"\x10key"
 PREVIOUS = VersionRange(CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.lowest)
@@ -24,7 +25,7 @@ PREVIOUS = VersionRange(CLUSTER_VERSIONS.lowest, CLUSTER_VERSIONS.lowest)
 @pytest.fixture
 def mixed(monkeypatch, calm_network):
     """Return a cluster whose node 1 has the previous release, and which fails at any request that is a probe."""
-    for module in (simulation, wiring):
+    for module in (builder, wiring):
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", PREVIOUS)
     run = simulation.Simulation(1, nodes=3, faults=())
     run.cluster.nodes[0].supported_versions = PREVIOUS

@@ -11,7 +11,7 @@ from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import ClusterStatusResponse, GetClusterStatus, MoveLeader
 from argosy.testing.controls import split_at
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable

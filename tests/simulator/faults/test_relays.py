@@ -7,8 +7,8 @@ from argosy.node.protocol.messages import Busy, Refused
 from argosy.ranges.base.timestamp import TIMESTAMP_STEP
 from argosy.ranges.placement.protocol.config import RELAY_HOLD_SECONDS, RELAY_TIMEOUT_SECONDS, RELAYED_TIMESTAMPS_MAX
 from argosy.ranges.placement.protocol.messages import GetTimestamps, RelayTimestamps, TimestampsResponse
-from argosy.testing.runner.simulation import EAGER_RELAY_LIMITS, Simulation
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.runner.simulation import EAGER_RELAY_LIMITS, Simulation
 
 
 def run_with_relays(seed):

@@ -8,10 +8,10 @@ import pytest
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.base.pauses import MEMORY_SECONDS
 from argosy.testing.controls import split_at
-from argosy.testing.faults.node import starve
 from argosy.testing.sim.cluster import SimNode
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.injectors.node import starve
 
 RANGES = 20
 MEAN_PAUSE_SECONDS = 0.8

@@ -6,8 +6,8 @@ from typing import Any
 from argosy.node.protocol.messages import Done
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.network import LAN
+from tests.simulator.runner.simulation import Simulation
 
 TIMEOUT_SECONDS = 120.0
 

@@ -6,11 +6,11 @@ import pytest
 
 from argosy.ranges.placement.protocol.config import MERGE_IDLE_SECONDS
 from argosy.ranges.placement.protocol.messages import ClusterSettings
-from argosy.testing.faults import membership
-from argosy.testing.faults.membership import random_cluster_settings
-from argosy.testing.runner.coverage import measure_coverage
-from argosy.testing.runner.coverage_points import PROBES
-from argosy.testing.runner.simulation import Simulation
+from argosy.testing.sim import membership
+from argosy.testing.sim.membership import random_cluster_settings
+from tests.simulator.runner.coverage import measure_coverage
+from tests.simulator.runner.coverage_points import PROBES
+from tests.simulator.runner.simulation import Simulation
 
 SEEDS = 1000
 NEVER = 1 << 30
@@ -25,7 +25,7 @@ def probe_hits(
         membership, "random_cluster_settings", lambda *_: (ClusterSettings(split_bytes=size, split_load=load), 1.0)
     )
     monkeypatch.setattr(membership, "EAGER_GROUPS_MAX", groups)
-    monkeypatch.setattr("argosy.testing.runner.simulation.THINK_SECONDS", (0.05,))
+    monkeypatch.setattr("tests.simulator.runner.simulation.THINK_SECONDS", (0.05,))
     with measure_coverage(PROBES) as counts:
         Simulation(1, workload, 15.0, nodes=3, faults=(), ranges=1).run().world.run(IDLE_SECONDS)
     return counts

@@ -9,7 +9,7 @@ import argosy.testing
 from argosy.bench.scenarios.planes.outages import move_range_apart
 from argosy.cli.support.outage_status import fetch_outage_status
 from argosy.node.base.coroutine import Gather
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from tests.simulator.outage_scenarios import SCENARIOS, OutageCluster, outcome_of
 from tests.simulator.zone_scenarios import KEYS
 

@@ -11,8 +11,8 @@ from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit, MoveLeader, MoveReplica
 from argosy.ranges.placement.protocol.merge import AdminMerge
 from argosy.ranges.placement.protocol.messages import ClusterSettings, SetNodeState, SetSettings
-from argosy.testing.runner.simulation import Simulation
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.runner.simulation import Simulation
 
 SECONDS = 120.0
 

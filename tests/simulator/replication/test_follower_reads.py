@@ -4,10 +4,11 @@ from collections import Counter
 
 import pytest
 
-from argosy.testing.runner.simulation import SimClient, Simulation
+from argosy.testing.sim.builder import SimClient
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.replies import ReadResponse, ScanResponse
 from argosy.txn.requests.follower_read import FollowerQuery, FollowerReadIndex
+from tests.simulator.runner.simulation import Simulation
 
 QUIESCE_SECONDS = 5.0
 

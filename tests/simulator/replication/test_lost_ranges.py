@@ -21,14 +21,14 @@ from argosy.ranges.base.keys import MAX_KEY, MIN_KEY, SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
 from argosy.sql.storage.catalog import all_tables
 from argosy.sql.watch.lookup import sql_database
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.size_limits.enforcement import find_full_databases
 from tests.argosy.cli.recover_support import printed_commands
+from tests.simulator.invariants.convergence import run_full_gc
 from tests.simulator.loss_scenarios import SCENARIOS
 from tests.simulator.rule_scenarios import EAST
+from tests.simulator.workloads.sql.connections import Gateways, query
 
 GIVE_UP = "recover give-up --lost 4"
 CHEAP = (("disk", "cheap"),)

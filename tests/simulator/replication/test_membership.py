@@ -4,9 +4,10 @@ from random import Random
 
 from argosy.node.protocol.messages import Done, Refused
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation, DrainProgressResponse, GetDrainProgress
-from argosy.testing.faults.membership import UNDO_OPERATIONS
-from argosy.testing.runner.simulation import SimClient, Simulation
+from argosy.testing.sim.builder import SimClient
+from argosy.testing.sim.membership import UNDO_OPERATIONS
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.runner.simulation import Simulation
 
 
 def call_pd(

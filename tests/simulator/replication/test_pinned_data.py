@@ -30,18 +30,18 @@ from argosy.sql.storage.key_encoding import lease_key, table_prefix
 from argosy.sql.storage.unpublished import storage
 from argosy.sql.storage.unpublished.placement import WAIT_SECONDS_MAX
 from argosy.sql.watch.lookup import sql_database
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.invariants.rest import check_rest
-from argosy.testing.invariants.rules import check_rules_met
-from argosy.testing.invariants.spread import groups
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
-from argosy.testing.workloads.sql.connections import Gateways, query
-from argosy.testing.workloads.sql.schema import SqlSchemaWorkload
 from argosy.txn.access.acting import act_as
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.placement import follower
+from tests.simulator.invariants.convergence import run_full_gc
+from tests.simulator.invariants.rest import check_rest
+from tests.simulator.invariants.rules import check_rules_met
+from tests.simulator.invariants.spread import groups
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.sql.connections import Gateways, query
+from tests.simulator.workloads.sql.schema import SqlSchemaWorkload
 from tests.simulator.zone_scenarios import ZonedCluster
 from tests.txn.access.support import RULES, change
 

@@ -24,7 +24,7 @@ from argosy.node.raft.messages import (
 from argosy.node.raft.rows import decode_row
 from argosy.node.replica import steady
 from argosy.node.replica.liveness import ReplicaLiveness
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from argosy.txn.protocol.errors import OutcomeUnknown, Unavailable
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
 from tests.simulator.replication.waves_support import Load

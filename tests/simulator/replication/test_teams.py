@@ -5,8 +5,8 @@ from collections import Counter
 import pytest
 
 from argosy.ranges.placement.protocol.conditions import GetHistory
-from argosy.testing.invariants.rest import check_rest
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.invariants.rest import check_rest
 from tests.simulator.load_scenarios import LoadedCluster
 
 

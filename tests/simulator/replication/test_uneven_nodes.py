@@ -10,10 +10,10 @@ from argosy.node.protocol.messages import Refused
 from argosy.ranges.placement.protocol.admin import GetClusterStatus, MoveReplica
 from argosy.ranges.placement.protocol.conditions import GetHistory, SetSnapshotRate
 from argosy.ranges.placement.protocol.decommission import AdminNodeOperation
-from argosy.testing.invariants.rest import check_rest, recent_changes
-from argosy.testing.invariants.spread import groups
 from argosy.testing.sim.network import LAN, Slowdown
 from tests.simulator import uneven_scenarios
+from tests.simulator.invariants.rest import check_rest, recent_changes
+from tests.simulator.invariants.spread import groups
 from tests.simulator.uneven_scenarios import MIB, RANGES, UnevenCluster, p90
 
 AMPLE = 1 << 40

@@ -10,13 +10,13 @@ from argosy.node.protocol.events import REQUESTS
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.ranges.base.locality import Locality
 from argosy.ranges.placement.protocol.rules import SetPlacementRule
-from argosy.testing.invariants.spread import groups
-from argosy.testing.runner.simulation import SimClient
+from argosy.testing.sim.builder import SimClient
 from argosy.testing.sim.network import LinkModel
 from argosy.testing.sim.zones import ZoneLayout, parse_sites
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.placement.subjects import prefix_rule
 from argosy.txn.requests.follower_read import FollowerQuery
+from tests.simulator.invariants.spread import groups
 from tests.simulator.zone_scenarios import SCENARIOS, SETTLE_SECONDS, ZonedCluster
 
 MANUAL = Path(__file__).parents[3] / "docs/reference/operations.md"

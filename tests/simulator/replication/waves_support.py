@@ -4,8 +4,8 @@ from collections import Counter
 from math import inf
 
 from argosy.ranges.base.keys import USER_SPACE
-from argosy.testing.invariants.waves import check_waves
 from tests.perf.cost.load import SpreadMeter
+from tests.simulator.invariants.waves import check_waves
 
 
 class Load(SpreadMeter):

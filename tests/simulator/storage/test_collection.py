@@ -11,7 +11,6 @@ from argosy.ranges.placement.protocol.admin import AdminSplit, ListRanges
 from argosy.ranges.state.statistics import NEVER, RangeStatistics, unpack_summary
 from argosy.runtime.monitoring.endpoint import monitoring_of
 from argosy.runtime.monitoring.summaries import fetch_figures
-from argosy.testing.runner import simulation
 from argosy.testing.sim.summaries import exact_summary
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc import collector, survey
@@ -23,6 +22,7 @@ from argosy.txn.requests.clear import ClearSpan
 from argosy.txn.requests.gc import RaiseMinStartTs
 from argosy.txn.requests.write import Prewrite
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.runner import simulation
 
 SETTLE_SECONDS = 3 * collector.CHECK_SECONDS
 

@@ -11,11 +11,11 @@ from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.controller.consistency_check import check_group
 from argosy.ranges.placement.protocol.admin import AdminSplit, GetClusterStatus
 from argosy.ranges.placement.protocol.decommission import GetNodePlan
-from argosy.testing.faults.nemesis import Nemesis
-from argosy.testing.faults.schedule import generate_schedule
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim.cluster import SimNode
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.injectors.nemesis import Nemesis
+from tests.simulator.injectors.schedule import generate_schedule
+from tests.simulator.runner.simulation import Simulation
 
 FIRST = encode_key(USER_SPACE + b"first")
 CATALOG = b"\x00c"
@@ -173,7 +173,7 @@ def test_replica_that_differs_from_the_majority_is_replaced(harness, position):
 
 
 def test_background_scrub_finds_a_diverged_replica_and_a_corrupt_row(monkeypatch):
-    monkeypatch.setattr("argosy.testing.runner.simulation.SCRUB_SECONDS", (7.0,))
+    monkeypatch.setattr("argosy.testing.sim.builder.SCRUB_SECONDS", (7.0,))
     harness = ClusterHarness()
     harness.world.run(10.0)
     node = harness.cluster.nodes[1]

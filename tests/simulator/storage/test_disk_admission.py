@@ -10,7 +10,6 @@ from argosy.node.replica.lifecycle import ReplicaManager
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, VERSION_KEY, dropped_key, table_key, table_prefix
-from argosy.testing.invariants.convergence import run_full_gc
 from argosy.testing.sim.disk import DISK_CAPACITY_BYTES
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
@@ -19,6 +18,7 @@ from argosy.txn.protocol.drop_markers import DROP_MARKER_PREFIX
 from argosy.txn.protocol.errors import Unavailable
 from argosy.txn.protocol.reclaiming import only_deletes
 from tests.simulator.cluster_harness import RANGE_ID, ClusterHarness
+from tests.simulator.invariants.convergence import run_full_gc
 
 LOW_FREE_BYTES = FREE_BYTES_MIN - 1
 KEYS = [b"%c%03d" % (letter, number) for letter in b"az" for number in range(150)]

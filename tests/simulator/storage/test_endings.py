@@ -14,12 +14,12 @@ import argosy.testing
 from argosy.backup.repository import Repository
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE, VERSION_KIND, decode_key
-from argosy.testing.invariants.convergence import run_full_gc
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.coordinator import large_resolver
 from argosy.txn.evaluation import export
 from argosy.txn.leases.checkpoints import WALL_SECONDS_MIN
 from argosy.txn.leases.naming import ending
+from tests.simulator.invariants.convergence import run_full_gc
 from tests.txn.leases.support import range_replicas
 
 KEYS = [b"key %02d" % number for number in range(24)]

@@ -11,10 +11,10 @@ from argosy.node.replica import reply_budget
 from argosy.ranges.base.keys import SQL_SPACE, USER_SPACE
 from argosy.ranges.state import mvcc
 from argosy.ranges.state.split import FindSizeSplitKey, SplitKeyResponse
-from argosy.testing.invariants import step_bytes
-from argosy.testing.invariants.convergence import run_full_gc
 from argosy.txn.evaluation.entry_bytes import must_divide
 from argosy.txn.requests.gc import RemoveGarbage
+from tests.simulator.invariants import step_bytes
+from tests.simulator.invariants.convergence import run_full_gc
 
 VALUE_BYTES = 128 << 10
 COUNT = 100

@@ -4,9 +4,9 @@ from collections import Counter
 from itertools import pairwise
 
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.txn.client.reads.spans import scan_pages
 from tests.simulator.counts_support import CountWorkload
+from tests.simulator.runner.simulation import Simulation
 
 
 class SpansWorkload(CountWorkload):

@@ -6,14 +6,15 @@ import pytest
 
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
 from argosy.runtime.memory.timestamp_caches import shrink_caches
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
+from tests.simulator.runner import simulation
 
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("seed", "workload"), [(1, "lists"), (2, "crowd")])
 def test_histories_stay_correct(seed, workload, monkeypatch):
-    settings, evict, evicted = simulation._random_settings, RangeLeaderState.evict_older_reads, []
-    monkeypatch.setattr(simulation, "_random_settings", lambda *each: replace(settings(*each), memory_scale=1e-6))
+    settings, evict, evicted = builder._random_settings, RangeLeaderState.evict_older_reads, []
+    monkeypatch.setattr(builder, "_random_settings", lambda *each: replace(settings(*each), memory_scale=1e-6))
     monkeypatch.setattr(RangeLeaderState, "evict_older_reads", lambda state: evicted.append(evict(state)))
     simulation.Simulation(seed, workload, 8.0, nodes=3).run()
     assert evicted

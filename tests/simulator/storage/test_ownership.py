@@ -18,11 +18,11 @@ from argosy.sql.storage.key_encoding import LEASES_PREFIX, prefix_end, table_pre
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits
 from argosy.testing.checkers.history import Violation
-from argosy.testing.invariants.convergence import run_full_gc
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.drops import expect_false_markers
-from argosy.testing.workloads.sql.connections import TRANSIENT_STATES, Gateways, GatewayWorkload, query
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
+from tests.simulator.invariants.convergence import run_full_gc
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.drops import expect_false_markers
+from tests.simulator.workloads.sql.connections import TRANSIENT_STATES, Gateways, GatewayWorkload, query
 
 pytestmark = pytest.mark.quick
 

@@ -12,13 +12,13 @@ from argosy.node.storage.log.index import GroupLog
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.state.store import StateStore
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.sim import cluster
 from argosy.testing.sim.cluster import SYNC_SECONDS
 from argosy.testing.sim.disk import SimDisk
 from argosy.testing.sim.raft_safety import RaftSafetyChecker
-from argosy.testing.sim.real_log_store import RealLogStore
-from argosy.testing.sim.real_state_store import RealFileStats
+from tests.simulator.real_files.log_store import RealLogStore
+from tests.simulator.real_files.state_store import RealFileStats
+from tests.simulator.runner.simulation import Simulation
 
 SECONDS = 8.0
 SEED, WORKLOAD = 2, "bank"

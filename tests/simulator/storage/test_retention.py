@@ -3,18 +3,18 @@
 from functools import partial
 
 from argosy.ranges.placement.protocol.admin import GetClusterStatus
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.txn.protocol.config import retention_for
 from argosy.txn.protocol.holds import GetHoldTerms
 from tests.simulator.cluster_harness import ClusterHarness
 
 
 def test_the_last_start_with_an_option_decides_for_all_nodes(monkeypatch):
-    harness, build_store = ClusterHarness(), simulation.build_store
+    harness, build_store = ClusterHarness(), builder.build_store
     nodes = harness.cluster.nodes
 
     def restart(node, seconds):
-        monkeypatch.setattr(simulation, "build_store", partial(build_store, retention=retention_for(seconds)))
+        monkeypatch.setattr(builder, "build_store", partial(build_store, retention=retention_for(seconds)))
         node.crash(False)
         node.restart()
         harness.world.run(10.0)

@@ -11,9 +11,9 @@ from argosy.node.raftstore import page_waits
 from argosy.node.raftstore.local_reads import LOCAL_CONNECTION
 from argosy.ranges.base.keys import USER_SPACE, encode_key
 from argosy.ranges.placement.protocol.admin import AdminSplit
-from argosy.testing.runner.simulation import Simulation
 from argosy.txn.requests.read import Refresh
 from tests.simulator.cluster_harness import ClusterHarness
+from tests.simulator.runner.simulation import Simulation
 
 READ_SECONDS = 2.0
 KEYS = [b"key %02d" % number for number in range(12)]

@@ -7,10 +7,10 @@ import pytest
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.login_settings import LoginSettings
-from argosy.testing.workloads.sql.connections import query
 from argosy.txn.client.commit.large import LargeCommit
 from argosy.txn.client.context import DEFAULT_LIMITS, MemoryLimits
 from argosy.txn.protocol.errors import Aborted
+from tests.simulator.workloads.sql.connections import query
 
 TINY = MemoryLimits(keys=6, batch_keys=5, open_file=BytesIO)
 SCHEMA = """

@@ -10,8 +10,8 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.storage.key_encoding import DROPPED_PREFIX, LEASES_PREFIX, prefix_end
 from argosy.sql.storage.unpublished.leases import revoke_leases
 from argosy.sql.storage.unpublished.storage import LoadLimits
-from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown
+from tests.simulator.checkers.sql_indexes import find_keyspace_error
 from tests.sql.support.sync_session import expect_error
 
 INSERT = "INSERT INTO t SELECT k + 1 FROM t"

@@ -8,8 +8,8 @@ from argosy.node.base.codec import encode_plain
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.key_encoding import LEASES_PREFIX, VERSION_BYTES, VERSION_KEY, prefix_end
 from argosy.sql.storage.unpublished.storage import LoadLimits, UnpublishedStorage
-from argosy.testing.checkers.sql_indexes import find_keyspace_error
 from argosy.txn.gc.dropped_tables import LEASE_PREFIX, DroppedTableCleaner
+from tests.simulator.checkers.sql_indexes import find_keyspace_error
 from tests.sql.support.sync_session import expect_error
 
 ROWS = 300

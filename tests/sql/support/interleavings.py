@@ -15,7 +15,7 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.session.sources import simulated_sources
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.testing.controls import ReadyCluster
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.testing.sim.network import LAN
 from argosy.txn.client.interception import intercept
 from argosy.txn.contention.lock_messages import LockKeys
@@ -38,7 +38,7 @@ def read_scripts(path):
 
 def steady_cluster(nodes=1):
     """Return a simulated cluster whose network has no delays that could be taken for a wait."""
-    with patch.object(simulation, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0)):
+    with patch.object(builder, "random_link_model", lambda seed: replace(LAN, spike_probability=0.0)):
         return ReadyCluster(nodes, 1)
 
 

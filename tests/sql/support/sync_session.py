@@ -15,10 +15,10 @@ from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.sql.base.errors import SqlError
 from argosy.sql.session.session import Session, SqlEngine
 from argosy.sql.storage.key_encoding import prefix_end
-from argosy.testing.checkers.sql_indexes import expected_index_entries
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.dropped_tables import DroppedTableCleaner
 from argosy.txn.gc.worker import GcWorker
+from tests.simulator.checkers.sql_indexes import expected_index_entries
 
 
 class SyncSession:

@@ -15,8 +15,8 @@ from argosy.sql.postgres.session import PostgresSession
 from argosy.sql.storage.databases import resolve_database
 from argosy.sql.storage.login_settings import LoginSettings
 from argosy.sql.watch.stream import TableStream
-from argosy.testing.workloads.sql.connections import Gateways, query
 from tests.argosy.event_loops import on_each_loop
+from tests.simulator.workloads.sql.connections import Gateways, query
 from tests.sql.support.postgres_client import simple_query
 
 

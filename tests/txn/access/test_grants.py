@@ -10,7 +10,6 @@ from argosy.ranges.placement.protocol.access import VALID_SECONDS, SqlRole, User
 from argosy.sql.storage.databases import created_databases
 from argosy.sql.storage.key_encoding import table_prefix
 from argosy.sql.storage.privileges import RecordStore
-from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.access import editing, grants_follower
 from argosy.txn.access import privileges as p
 from argosy.txn.access.acting import act_as
@@ -18,6 +17,7 @@ from argosy.txn.access.grants import DatabaseGrants
 from argosy.txn.access.rights import SpanSet
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.protocol.errors import Unavailable
+from tests.simulator.workloads.sql.connections import Gateways, query
 from tests.txn.access.support import RULES, change
 
 ANN = 16

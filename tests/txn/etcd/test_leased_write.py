@@ -4,10 +4,10 @@ from collections import Counter
 
 import pytest
 
-from argosy.testing.runner.simulation import Simulation
 from argosy.txn.etcd import model as m
 from argosy.txn.etcd.concurrency import Contender
 from argosy.txn.etcd.errors import LeaseNotFound
+from tests.simulator.runner.simulation import Simulation
 from tests.txn.etcd.lock_workload import FreeLockWorkload
 from tests.txn.etcd.store_support import intercepted
 

@@ -8,12 +8,12 @@ from argosy.node.base.coroutine import Gather, Sleep
 from argosy.ranges.base.keys import SQL_SPACE
 from argosy.ranges.base.timestamp import TIMESTAMP_MAX
 from argosy.sql.storage.counters import Counters
-from argosy.testing.runner.simulation import Simulation
-from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.protocol.errors import Aborted, Unavailable
 from argosy.txn.sequences.messages import DrawValues
 from argosy.txn.sequences.windows import IDLE_SECONDS, VALUES_AHEAD
 from tests.perf.cost.meter import CostMeter
+from tests.simulator.runner.simulation import Simulation
+from tests.simulator.workloads.sql.connections import Gateways, query
 from tests.txn.sequences.workload import COUNTER, SequenceWorkload
 
 INSERT = "INSERT INTO t DEFAULT VALUES RETURNING id"

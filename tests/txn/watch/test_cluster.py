@@ -11,7 +11,7 @@ from argosy.node.base.coroutine import Send
 from argosy.node.base.errors import Malformed
 from argosy.node.protocol.messages import Refused
 from argosy.ranges.state.mvcc import MvccStorage
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.requests.large import FindIntents, LargePrewrite
@@ -24,7 +24,7 @@ from tests.shortcuts.selection import Selection
 
 @pytest.fixture
 def cluster(calm_network, monkeypatch):
-    monkeypatch.setattr(simulation, "SCRUB_SECONDS", (3600.0,))  # A scrub would wake the groups, as a slow link does.
+    monkeypatch.setattr(builder, "SCRUB_SECONDS", (3600.0,))  # A scrub would wake the groups, as a slow link does.
     with argosy.testing.cluster() as cluster:
         yield cluster
 

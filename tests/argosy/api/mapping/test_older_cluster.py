@@ -9,9 +9,9 @@ import argosy
 import argosy.testing
 from argosy.node.protocol.versions import OBJECTS_VERSION, VersionRange
 from argosy.runtime import wiring
-from argosy.testing.runner import simulation
 from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.recipes.queue import KvQueue
+from tests.simulator.runner import simulation
 
 
 class Point(NamedTuple):

@@ -13,9 +13,8 @@ from argosy.node.protocol.messages import Done, Refused
 from argosy.node.protocol.state_machine import Answer, Wait
 from argosy.ranges.placement.protocol.admin import AdminSplit
 from argosy.ranges.state.state_machine import RangeStateMachine
-from argosy.testing.runner import simulation
+from argosy.testing.sim import builder
 from argosy.testing.sim.network import LinkModel
-from argosy.testing.workloads.sql.connections import Gateways, query
 from argosy.txn.client.interception import intercept
 from argosy.txn.client.spill import writes as spilled_writes
 from argosy.txn.coordinator import ending
@@ -25,6 +24,7 @@ from argosy.txn.evaluation import blocks
 from argosy.txn.protocol.replies import BelowSafePoint
 from argosy.txn.requests.count import CountRequest
 from argosy.txn.requests.versioned import ProbeScan
+from tests.simulator.workloads.sql.connections import Gateways, query
 
 ROUND_TRIP = 0.01
 KEYS = [b"k%02d" % number for number in range(40)]
@@ -53,9 +53,7 @@ class Sharded:
 
 @pytest.fixture
 def unsplit(monkeypatch):
-    monkeypatch.setattr(
-        simulation, "random_link_model", lambda _: LinkModel("even", (ROUND_TRIP / 2,) * 2, 0.01, 0, 0, 1)
-    )
+    monkeypatch.setattr(builder, "random_link_model", lambda _: LinkModel("even", (ROUND_TRIP / 2,) * 2, 0.01, 0, 0, 1))
     with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
         yield Sharded(cluster)
 

@@ -5,11 +5,11 @@ import pytest
 import argosy.testing
 from argosy.ranges.base.keys import USER_SPACE
 from argosy.testing.checkers.history import Violation
-from argosy.testing.runner.simulation import Simulation
 from argosy.testing.workloads.base import Workload
 from argosy.txn.client.reads import read_ahead
 from argosy.txn.evaluation import read as read_evaluation
 from argosy.txn.requests import read as read_requests
+from tests.simulator.runner.simulation import Simulation
 
 PAGE_ROWS = 4
 ROWS = [(b"k%03d" % number, b"%d" % number) for number in range(320)]

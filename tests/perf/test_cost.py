@@ -54,7 +54,7 @@ LOAD_BUDGETS = {
 }
 EMBEDDED_BUDGETS = {
     **{name: {} for name in ("embedded-first-put", "embedded-put", "embedded-get", "reader-first-get", "reader-get")},
-    "open-put-close": {"modules": 370},
+    "open-put-close": {"modules": 550},  # An open loads all that the node can run by itself.
 }
 
 

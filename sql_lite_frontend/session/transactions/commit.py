@@ -5,14 +5,13 @@ from functools import partial
 from argosy.node.base.coroutine import Coro
 from argosy.sql.executor.references.enforcement import recheck_constraints, run_deferred_checks
 from argosy.sql.executor.transaction_state import TransactionState
-from argosy.sql.session.loading import reclaim
+from argosy.sql.session.loading import mark_first_write, reclaim
 from argosy.sql.session.resources import EngineResources
 from argosy.sql.session.statement_runs import run_statement
 from argosy.sql.session.temporary import prepare_temporary_commit
 from argosy.sql.session.transactions.records import Cancellation
 from argosy.sql.statements.index import run_backfill
 from argosy.sql.statements.table import purge_dropped
-from argosy.sql.storage.databases import RESERVED_NAMES, keep_separate
 from argosy.txn.client.revalidation import next_snapshot
 from argosy.txn.protocol.errors import OutcomeUnknown
 lazy from argosy.sql.statements.privileges.users import store_edits
@@ -33,9 +32,8 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
             state.catalog.recheck_constraints = partial(recheck_constraints, state)
     if state.outbox is not None:
         yield from session.publish(state.outbox, transaction)
-    # A session that has reached the default database by another name must find its tables there again.
-    if state.catalog.is_empty and transaction.has_writes and not _uses_alias(state, engine):
-        yield from keep_separate(transaction, engine.database_id)
+    if state.catalog.is_empty:
+        yield from mark_first_write(state, engine)
     state.prepare_commit()
     if transaction.loading is not None:
         yield from state.catalog.prepare_commit(transaction)
@@ -45,11 +43,6 @@ def prepare_commit(state: TransactionState, engine: EngineResources) -> Coro[boo
     for each in session.participants:
         yield from each.before_commit(transaction.published)
     return True
-
-
-def _uses_alias(state: TransactionState, engine: EngineResources) -> bool:
-    backend = state.session.backend
-    return not engine.database_id and backend is not None and backend.database in RESERVED_NAMES[1:]
 
 
 def _run_deferred_checks(state: TransactionState) -> Coro[None]:

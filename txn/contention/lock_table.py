@@ -272,6 +272,12 @@ class LockTable:
             self._dequeue(waiter)
             self._remove_unused((waiter.key,))
 
+    def pass_absent_writes(self, keys: Sequence[bytes], now: float) -> None:
+        """Free the keys that are kept for writes between two requests. A lock that may not wait must not fail there."""
+        for owner in [owner for owner, waiting in self.writes.items() if waiting.is_absent]:
+            if kept := [key for key in owner.held if key in keys]:
+                self.release(owner, kept, NO_MODES, now)
+
     def release(self, owner: Owner, keys: Sequence[bytes], kept_modes: Modes, now: float) -> None:
         """Reduce an owner's locks and requests on `keys` to `kept_modes`, and grant what that makes possible."""
         for waiter in list(owner.waiters):

@@ -103,6 +103,7 @@ class RangeGate(WriteGate):
             request.progress = _Queued(owner, {write[0] for write in writes})
         owner.expires_at = max(owner.expires_at, self._now() + PLACE_SECONDS)
         waiting = self._table.writes.setdefault(owner, WaitingWrite())
+        waiting.is_absent = False
         if waiting.txn_id:
             waiting.txn_id = _txn_id(request) or waiting.txn_id
             waiting.keys |= request.progress.keys
@@ -143,7 +144,7 @@ class RangeGate(WriteGate):
         # The turn's holder is about to outdate a read of the key, so only a prewrite without that read is repeated.
         turn_priority = turn.priority if turn is not None and len(write) == 3 and not write[2] else 0
         if len(write) == 2 or (turn_priority and isinstance(request.message, LargePrewrite)):  # It is sent again.
-            request.progress = None
+            request.progress, self._table.writes[owner].is_absent = None, True
             self._table.release(owner, list(owner.held), NO_MODES, self._now())
         else:
             self._table.writes[owner].txn_id = _txn_id(request) if turn_priority else b""

@@ -88,6 +88,7 @@ class WaitingWrite(FastStruct, eq=False):
     # The id of its latest prewrite, once a turn has refused one. Another range can refuse the next round, so the write
     # then stays due until that id has committed.
     txn_id: bytes = b""
+    is_absent: bool = False  # Its last request was refused, and its sender may have given up.
 
 
 class Queue(FastStruct, eq=False):

@@ -373,6 +373,8 @@ class LockService:
         fits = has_room(owner, weight, table.owners.values(), table.weight, self.limits.room)
         if not is_for_keys and (fits or keys[0] in owner.held):
             return (yield from self._lock_prefix(request, message, gate, owner))
+        if table.writes and (message.limit or not message.wait_seconds):
+            table.pass_absent_writes(keys, self._store.now)
         if packs or not fits:
             return (yield from self._lock_page(request, message, gate, owner, fits))
         if message.limit:

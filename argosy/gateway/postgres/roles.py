@@ -5,6 +5,7 @@ from contextlib import suppress
 
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
+from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.sql.base.errors import SqlError
 from argosy.sql.postgres.engine import PostgresEngine
@@ -19,7 +20,7 @@ VERSIONS_SECONDS = 3.0
 
 def require_connect(database: KvDatabase, rules: AccessRules, user: User, database_id: int, name: str) -> Coro[None]:
     """Raise 42501 if a user may not connect to a database, or 57P03 if the cluster cannot tell."""
-    if user.sql is None or user.reads_all_tables:
+    if user.sql is None or user.reads_all_tables or database_id == TEMPLATE_DATABASE_ID:  # A template is empty.
         return
     try:
         record = yield from RecordStore(database.begin(), database_id).get(DATABASE)

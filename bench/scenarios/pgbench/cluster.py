@@ -28,7 +28,7 @@ class PostgresCluster(GatewayCluster):
     @property
     def urls(self) -> list[str]:
         """The URL of the default database on each gateway."""
-        return [f"postgresql://{USER}@{endpoint}/postgres" for endpoint in self.endpoints]
+        return [f"postgresql://{USER}@{endpoint}/argosy" for endpoint in self.endpoints]
 
     def start_serving(self, count: int, settings: ClusterSettings = CLUSTER_SETTINGS) -> None:
         """Start the cluster or grow it to `count` nodes, and wait until psycopg can use every gateway."""
@@ -51,7 +51,7 @@ class PostgresCluster(GatewayCluster):
 
     def clients(self, slot: int) -> Clients:
         """Wait until a node's gateway answers, and return the programs that connect to it."""
-        clients = Clients(self.ports[slot])
+        clients = Clients(self.ports[slot], database="argosy")
         wait_for("the gateway", clients.can_connect)
         return clients
 

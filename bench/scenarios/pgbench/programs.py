@@ -79,12 +79,12 @@ def _last_lines(output: str) -> str:
 class Clients:
     """The programs, set up for one server. Only their environment depends on the server, never their arguments."""
 
-    def __init__(self, port: int, password: str = "") -> None:
+    def __init__(self, port: int, password: str = "", database: str = "postgres") -> None:
         self._environment = clean_environment() | {
             "PGHOST": "127.0.0.1",
             "PGPORT": str(port),
             "PGUSER": USER,
-            "PGDATABASE": "postgres",
+            "PGDATABASE": database,
             "PGPASSWORD": password,
             "PGCONNECT_TIMEOUT": str(CONNECT_SECONDS_MAX),
         }

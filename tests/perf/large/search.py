@@ -28,7 +28,7 @@ def rare_word(store: LargeStore) -> ResultRow:
     documents = max(10 * MATCHES, min(store.shape.rows, DOCUMENTS_MAX))
     rare_words = {"few_documents": documents // 10 // MATCHES, "many_documents": documents // MATCHES}
     endpoint = f"127.0.0.1:{free_ports(1)[0]}"
-    url = f"postgresql://{USER}@{endpoint}/postgres"
+    url = f"postgresql://{USER}@{endpoint}/argosy"
     store.reopen("--pg-listen", endpoint)
     wait_for("the gateway", lambda: is_serving(url))
     row: ResultRow = {"documents": documents}

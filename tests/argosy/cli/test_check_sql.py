@@ -24,7 +24,7 @@ def test_all_databases_are_checked_while_their_node_runs_or_not(tmp_path):
         shop = PostgresClient(PostgresEngine(database.router, shop_id), default.wait)
         shop("CREATE TABLE t (id int PRIMARY KEY, c int UNIQUE); INSERT INTO t VALUES (1, 1)")
         result = check(tmp_path)
-        assert (result.exit_code, result.stdout) == (0, "no damage: checked 1 row in 1 table of 2 databases\n")
+        assert (result.exit_code, result.stdout) == (0, "no damage: checked 1 row in 1 table of 3 databases\n")
         store_rows(shop, "t", [(2, 2)], in_indexes=False)
     result = check(tmp_path)
     assert result.exit_code == 1 and "DAMAGED: table t of database shop: index t_c_key lacks" in result.stdout
@@ -38,7 +38,7 @@ def test_all_databases_are_checked_while_their_node_runs_or_not(tmp_path):
         "count": 1,
         "examples": ["(id) = (2)"],
     }
-    counts = {"databases": 2, "tables": 1, "indexes": 1, "rows": 2}
+    counts = {"databases": 3, "tables": 1, "indexes": 1, "rows": 2}
     report = json.loads(check(tmp_path, "--json").stdout)
     assert report == {"sound": False, **counts, "damaged": [finding], "unchecked": [], "outdated": []}
 

@@ -60,7 +60,7 @@ def test_a_database_selects_the_ranges_of_its_tables(cli):
 
 def test_a_mapping_is_restored_by_name_and_a_prefix_stays_plain_text(cli, tmp_path):
     cli(f"put --hex 0x{RowFormat('people', 'cbor').encode_key(1).hex()} 0x07")
-    cli("put 'mapping:people[]/1' plain")
+    cli(f"put --hex 0x{b'mapping:people[]/1'.hex()} 0x{b'plain'.hex()}")
     cli(f"backup {tmp_path}")
     assert "restored 1 row" in cli(f"restore {tmp_path} --mapping people --to copy")
     assert json.loads(cli("mappings copy cbor --json")) == {"key": "1", "value": "7"}

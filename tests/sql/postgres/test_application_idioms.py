@@ -104,7 +104,7 @@ def test_database_reports_its_character_type(pg):
     types = dict(pg("SELECT datname, datctype FROM pg_database"))
     for name in ("plain", "c", "copied"):
         pg(f"DROP DATABASE {name}")
-    assert types == {"argosy": "C.UTF-8", "plain": "C.UTF-8", "c": "C", "copied": "C"}
+    assert types == {"argosy": "C.UTF-8", "postgres": "C.UTF-8", "plain": "C.UTF-8", "c": "C", "copied": "C"}
 
 
 def test_a_function_of_an_absent_type_need_not_exist_to_be_dropped(pg):

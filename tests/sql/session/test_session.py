@@ -9,6 +9,7 @@ from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.operators import ExecutionContext
 from argosy.sql.session.session import SqlEngine
 from argosy.sql.statements.table import purge_dropped
+from argosy.sql.storage.databases import POSTGRES_MARK
 from argosy.sql.storage.key_encoding import (
     CHANGE_LOG_KEY,
     COUNTERS_PREFIX,
@@ -126,7 +127,7 @@ def test_drop_commits_even_if_cleanup_fails(table, monkeypatch, error):
     assert not table._run(table.engine.database.scan(COUNTERS_PREFIX, prefix_end(COUNTERS_PREFIX)))
     table.collect()
     stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
-    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY], "no leftover data may stay"
+    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY, POSTGRES_MARK], "no leftover data may stay"
 
 
 @pytest.mark.parametrize("later", ["BEGIN; COMMIT", "INSERT INTO t VALUES (-1, 'z')"])

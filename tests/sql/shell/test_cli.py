@@ -137,6 +137,7 @@ def test_oversized_statement_is_refused_and_skipped(sql, tmp_path, source):
 
 
 def test_connection_and_database_are_described(sql):
-    connection, database = sql("-c", "\\conninfo", "-c", "\\l").stdout.splitlines()
+    connection, database, other = sql("-c", "\\conninfo", "-c", "\\l").stdout.splitlines()
     directory, tables = database.split("\t")
+    assert other == "postgres\t"
     assert directory.endswith("node") and tables == "fruit" and f"data directory {directory}," in connection

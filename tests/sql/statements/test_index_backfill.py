@@ -6,6 +6,7 @@ import pytest
 
 from argosy.node.base.coroutine import Gather
 from argosy.sql.base.errors import SqlError
+from argosy.sql.storage.databases import POSTGRES_MARK
 from argosy.sql.storage.key_encoding import CHANGE_LOG_KEY, NEXT_ID_KEY, VERSION_KEY, index_key
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -163,7 +164,7 @@ def test_drop_table_during_backfill_leaves_no_data(table):
     table("DROP TABLE t")
     table.collect()
     stored_keys = [key for key, _ in table._run(table.engine.database.scan())]
-    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY]
+    assert stored_keys == [VERSION_KEY, CHANGE_LOG_KEY, NEXT_ID_KEY, POSTGRES_MARK]
 
 
 @pytest.mark.parametrize("duplicate_row", [1, 30, 49])

@@ -49,7 +49,7 @@ def test_the_other_dialect_fires_triggers(pg, run, monkeypatch):
     limits = run.session.engine.load_limits
     monkeypatch.setattr(run.session.engine, "load_limits", type(limits)(delete_keys=1))
     run("DELETE FROM t")
-    assert pg(COUNTS) == [("ROW DELETE", 4), ("ROW INSERT", 4), ("ROW UPDATE", 2), ("STATEMENT INSERT", 2)]
+    assert pg(COUNTS) == [("ROW DELETE", 4), ("ROW INSERT", 4), ("ROW UPDATE", 2), ("STATEMENT INSERT", 3)]
 
 
 def test_a_trigger_sees_a_table_of_the_other_dialect(pg, run):

@@ -44,7 +44,8 @@ ERRORS = [
 
 
 def test_each_signature_has_a_function():
-    assert set(FUNCTIONS) == {*(name for name, *_ in SYSTEM_SIGNATURES), "aclexplode", "pg_get_sequence_data"}
+    of_records = "aclexplode", "pg_get_sequence_data", "pg_identify_object"
+    assert set(FUNCTIONS) == {*(name for name, *_ in SYSTEM_SIGNATURES), *of_records}
 
 
 @pytest.mark.parametrize(("expressions", "expected"), VALUES)

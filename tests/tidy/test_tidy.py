@@ -11,6 +11,7 @@ from tests.tidy import caches, dead, handlers, imports, prose, sizes
 from tests.tidy.sources import LINKED_FOLDERS, PACKAGES, modules
 
 ROOT = Path(__file__).resolve().parents[2]
+SIMULATOR_LAYERS = ("runner", "injectors", "workloads", "invariants", "real_files", "checkers")
 
 
 def write(root: Path, name: str, text: str) -> None:
@@ -104,6 +105,8 @@ def skeleton(root: Path) -> None:
     for link in (ROOT / "argosy").iterdir():
         if link.is_symlink():
             (root / "argosy" / link.name).symlink_to(link.readlink())
+    for package in ("", "simulator/", *(f"simulator/{each}/" for each in SIMULATOR_LAYERS)):
+        write(root, f"tests/{package}__init__.py", "")
     shutil.copy(ROOT / "pyproject.toml", root / "pyproject.toml")
 
 

@@ -9,9 +9,9 @@ import argosy
 import argosy.testing
 from argosy.node.protocol.versions import OBJECTS_VERSION, VersionRange
 from argosy.runtime import wiring
+from argosy.testing.sim import builder
 from argosy.testing.sim import cluster as sim_cluster
 from argosy.txn.recipes.queue import KvQueue
-from tests.simulator.runner import simulation
 
 
 class Point(NamedTuple):
@@ -21,7 +21,7 @@ class Point(NamedTuple):
 
 @pytest.fixture
 def db(monkeypatch):
-    for module in simulation, sim_cluster, wiring:
+    for module in builder, sim_cluster, wiring:
         monkeypatch.setattr(module, "CLUSTER_VERSIONS", VersionRange(1, OBJECTS_VERSION - 1))
     with argosy.testing.cluster(nodes=1) as cluster:
         yield cluster.database

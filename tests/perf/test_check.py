@@ -1,4 +1,4 @@
-"""When a check ends, when its scheduled actions fire, and how it reports a violation."""
+"""Tests of the end of a check, its scheduled actions, and its report of a violation."""
 
 import json
 

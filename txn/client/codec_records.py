@@ -30,7 +30,7 @@ Positions = tuple[
 
 
 class Description(NamedTuple):
-    """What a reader must know about the values of a mapping or a queue."""
+    """The facts needed to decode the values of a mapping or a queue."""
 
     codec: str
     positions: Positions = ()

@@ -1,4 +1,4 @@
-"""What the manual promises about locks and contended keys (rules N2, N3, Q4 and Q7). Times are simulated."""
+"""Tests of the documented rules N2, N3, Q4 and Q7 for locks and contended keys. Times are simulated."""
 
 import asyncio
 import io

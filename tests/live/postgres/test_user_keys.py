@@ -53,6 +53,7 @@ def test_only_the_roles_of_the_session_open_keys(node):  # noqa: F811
             with node.connect(name) as connection:
                 assert fails(connection, "TABLE log") is None
                 assert [fails(connection, each) for each in READS] == ["42501"] * len(READS), name
-        with node.connect("items") as items:  # Its prefix does not cover the record of the codec.
-            assert fails(items, "SELECT * FROM argosy_mapping('app/m')") == "55000"
+        with node.connect("items") as items:  # Its prefix covers only the items, so it may read their description.
+            assert items.execute("SELECT key, value FROM argosy_mapping('app/m')").fetchall() == [("1", 2)]
+            assert fails(items, "SELECT * FROM argosy_mapping('app/m', 'json')") == "22023"
             assert items.execute("SELECT key, value FROM argosy_mapping('app/m', 'cbor')").fetchall() == [("1", 2)]

@@ -1,7 +1,7 @@
 """The locks on keys and prefixes (rules N1 to N6, N10, N15, N18), and the turns on contended keys (rules Q1 to Q7).
 
 A *turn* is a short lock that a retried transaction takes before its next attempt, so that the attempts on a contended
-key run one after the other. A *firm* lock refuses other writers, whereas any other lock only delays them briefly.
+key run one after the other.
 
 All live in one table in a node's memory. They decide when a transaction runs, never whether it may commit. The
 client's side is in `txn/client/locks/` and `txn/client/retries/`.

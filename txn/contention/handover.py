@@ -22,7 +22,6 @@ from argosy.txn.contention.lock_messages import (
 )
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.modes import LOCK_MODES, PREFIX_MODES, Modes
-from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM
 from argosy.txn.contention.records import Owner, Waiter
 from argosy.txn.protocol.config import CHECK_KEYS_MAX
 
@@ -74,7 +73,7 @@ def has_locks(table: LockTable, start: bytes, end: bytes) -> bool:
 
 def _held_lock(owner: Owner, key: bytes, modes: Modes, now: float) -> HeldLock:
     milliseconds_left = max(1, int((owner.expires_at - now) * 1000))
-    return HeldLock(owner.id, owner.priority, owner.write_delay == FIRM, key, modes, milliseconds_left)
+    return HeldLock(owner.id, owner.priority, True, key, modes, milliseconds_left)
 
 
 def _hand_over_packed(table: LockTable, message: TakeOverLocks, now: float) -> LocksHandedOver | None:
@@ -110,7 +109,6 @@ def install(table: LockTable, message: TakeOverLocks, replies: Sequence[LocksHan
     def owner_of(lock: HeldLock) -> Owner:
         owner = table.owner(lock.owner_id, lock.priority)
         owner.expires_at = max(owner.expires_at, now + lock.milliseconds_left / 1000)
-        owner.write_delay = FIRM if lock.is_firm else BRIEF_DELAY_SECONDS
         return owner
 
     for reply in replies:

@@ -439,17 +439,17 @@ class LockTable:
                 found.append(write)
         return found
 
-    def write_blocker(self, key: bytes, is_delete: bool, priority: int, waited_seconds: float) -> Owner | None:
-        """Return an owner that delays a write of `key`, which has waited so far (rules N3 and Q4).
+    def write_blocker(self, key: bytes, is_delete: bool, priority: int) -> Owner | None:
+        """Return an owner that delays a write of `key` (rules N3 and Q4).
 
         A commit belongs to the owners with its priority. An autocommit write has the priority 0.
         """
-        refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE)
+        refused = conflicts(UPDATE if is_delete else NO_KEY_UPDATE) & ~WRITE_MODES  # Writes never delay each other.
         holders = list(self.holders(key).items())
         if self.prefixes and not any(each.priority == priority and modes & KEY_MODES for each, modes in holders):
             holders += self._prefix_holders(key, priority)
         for owner, modes in holders:
-            if modes & refused and owner.priority != priority and owner.write_delay > waited_seconds:
+            if modes & refused and owner.priority != priority:
                 return owner
         return None
 

@@ -1,7 +1,6 @@
 """The connection between a node's lock table and one range that the node leads (rules N3, N5, Q3, Q4 and Q7)."""
 
 from collections.abc import Callable, Sequence
-from math import inf
 from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Signal
@@ -18,8 +17,7 @@ from argosy.txn.contention.records import Owner, Waiter, WaitingWrite
 from argosy.txn.protocol.replies import locked_by_lock
 lazy from argosy.txn.requests.large import LargePrewrite
 
-BRIEF_DELAY_SECONDS: Final = 0.25  # of a commit, by a lock that is not firm
-FIRM: Final = inf  # the delay by a firm lock or a protected turn, which lasts until that ends
+BRIEF_DELAY_SECONDS: Final = 0.25  # the longest wait for something that is about to end, such as a handover
 PLACE_SECONDS: Final = 0.5  # A write that was refused keeps its place for this long, until it is sent again.
 FEW_WRITES: Final = 16  # A command with more writes, which are sorted, first looks for owners of locks among them.
 
@@ -84,10 +82,9 @@ class RangeGate(WriteGate):
         if is_large and not table.has_other_owner(writes[0][0], writes[-1][0], priority):
             return None
         for write in table.contested(writes, priority):
-            waited = self._now() - request.arrived_at
-            blocker = table.write_blocker(write[0], write[1] is None, priority, waited)
+            blocker = table.write_blocker(write[0], write[1] is None, priority)
             if blocker is not None:
-                remaining = (patience if blocker.write_delay == FIRM else blocker.write_delay) - waited
+                remaining = patience - (self._now() - request.arrived_at)
                 if rank and blocker in table.holders(write[0]) and len(table.owners) < room.OWNERS_MAX:
                     self._resume(table.owner(_owner_id(request, rank), priority), writes, request)
                     turn = blocker if blocker.held.get(write[0], NO_MODES) & PROTECTION else None

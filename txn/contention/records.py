@@ -22,7 +22,6 @@ class Owner(FastStruct, eq=False):
     # The owner loses everything when this connection closes, or at `expires_at`.
     conn_id: int = NO_CONNECTION
     expires_at: float = 0.0
-    write_delay: float = 0.0  # the longest time for which its locks delay the commit of another transaction
     held: dict[bytes, Modes] = field(default_factory=dict)  # It mirrors `Queue.holders` of each key.
     packed: dict[Modes, PackedKeys] = field(default_factory=dict)  # the keys that it holds without a queue (rule N10)
     # For each prefix in `held`, the spans of the ranges for which this node holds it (rule N5).

@@ -51,7 +51,7 @@ from argosy.txn.contention.messages import (
     TurnResponse,
 )
 from argosy.txn.contention.modes import NO_MODES, PREFIX_MODES, PROTECTION, SHARE, TURN, Modes
-from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, FIRM, RangeGate
+from argosy.txn.contention.range_gate import BRIEF_DELAY_SECONDS, RangeGate
 from argosy.txn.contention.ranking import ContentionRanking
 from argosy.txn.contention.ranks import PASSING_RANK, kept_rank
 from argosy.txn.contention.records import Owner, Waiter
@@ -251,7 +251,6 @@ class LockService:
         if owner is None or len(self.waiting) >= WAITERS_MAX:
             return AT_LIMIT
         owner.priority = message.priority
-        owner.write_delay = FIRM
         if owner.held.get(key, NO_MODES) & PROTECTION:  # The owner may be waiting for those whom it keeps out.
             self.table.release(owner, (key,), TURN, self._store.now)
         modes = TURN | PROTECTION if message.protect else TURN
@@ -366,7 +365,6 @@ class LockService:
         if owner is None:
             return AT_LIMIT
         owner.expires_at = self._store.now + LOCK_SECONDS
-        owner.write_delay = FIRM if message.is_firm else BRIEF_DELAY_SECONDS
         count = min(len(keys), message.limit) if message.limit else len(keys)
         packs = is_for_keys and (count >= self.limits.packed_keys_min or len(owner.held) >= SINGLE_LOCKS_MAX)
         weight = 1 + sum(map(len, keys)) // LOCK_BYTES if packs else count

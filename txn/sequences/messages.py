@@ -93,7 +93,7 @@ class DrawValues(AtKey, RangeQuery, Message, frozen=True, tag=Tag.DRAW_VALUES):
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Wait for the counter's other writers, and draw from the node's window.
 
-        A firm lock refuses the draw at once, so that its statement waits where deadlocks are detected.
+        A lock refuses the draw at once, so that its statement waits where deadlocks are detected.
         """
         intent, version = machine.mvcc.intent_and_latest(encode_key(self.key))
         if max(request.ts, version) > self.max_ts:

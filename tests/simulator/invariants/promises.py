@@ -81,7 +81,7 @@ class _Range:
         for key, state in zip(message.keys, reply.states, strict=False):
             lock = self._locks.get((message.owner_id, key))
             if lock is not None and lock.request is request and not state & (SKIPPED | NO_ROOM):
-                lock.read_ts = reply.read_ts if message.modes & SHARE and message.is_firm else 0
+                lock.read_ts = reply.read_ts if message.modes & SHARE else 0
                 self._check_holders(key, b"", None)
 
     def _check_holders(self, key: bytes, txn_id: bytes, priority: int | None) -> None:

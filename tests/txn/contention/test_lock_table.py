@@ -9,7 +9,6 @@ from argosy.txn.contention.lock_messages import LockAndRead, LockKeys, ReportWai
 from argosy.txn.contention.lock_table import LockTable
 from argosy.txn.contention.messages import RANKED_KEYS_MAX, AwaitTurn, EndTurn, GetContendedKeys
 from argosy.txn.contention.modes import KEY_SHARE, NO_KEY_UPDATE, PREFIX_EXCLUSIVE, PREFIX_SHARE, SHARE, TURN, UPDATE
-from argosy.txn.contention.range_gate import FIRM
 from argosy.txn.contention.ranking import FORGET_SECONDS, ContentionRanking
 from argosy.txn.contention.records import Waiter
 from argosy.txn.contention.wait_graph import WaitGraph
@@ -114,12 +113,19 @@ def test_waiter_for_a_prefix_holds_back_new_writers_but_not_those_that_it_waits_
 )
 def test_lock_delays_the_writes_of_others_that_it_conflicts_with(mode, key, delays_put, delays_delete):
     table = LockTable()
-    join(table, 5, mode, key).owner.write_delay = FIRM
-    assert [table.write_blocker(KEY, each, 7, 60.0) is not None for each in (False, True)] == [
+    join(table, 5, mode, key)
+    assert [table.write_blocker(KEY, each, 7) is not None for each in (False, True)] == [
         delays_put,
         delays_delete,
     ]
-    assert table.write_blocker(KEY, True, 5, 0.0) is None
+    assert table.write_blocker(KEY, True, 5) is None
+
+
+@pytest.mark.parametrize("mode", [modes.PUT, modes.DELETE])
+def test_write_that_has_waited_delays_no_other_write(mode):
+    table = LockTable()
+    assert join(table, 5, mode).granted
+    assert [table.write_blocker(KEY, each, 7) for each in (False, True)] == [None, None]
 
 
 def test_turn_passes_to_the_oldest_live_waiter_when_the_holder_writes():
@@ -166,10 +172,9 @@ def test_repeated_request_replaces_the_earlier_one():
 def test_only_a_protected_turn_keeps_out_the_writes_and_locks_of_other_transactions(protection):
     table = LockTable()
     owner = join(table, 5, TURN | protection).owner
-    owner.write_delay = FIRM
     for priority in (7, 0):
-        assert table.write_blocker(KEY, False, priority, 1.0) is (owner if protection else None)
-    assert table.write_blocker(KEY, False, 5, 0.0) is None
+        assert table.write_blocker(KEY, False, priority) is (owner if protection else None)
+    assert table.write_blocker(KEY, False, 5) is None
     assert join(table, 7, NO_KEY_UPDATE).granted == (not protection)
     assert table.try_in_order(table.owner(b"own lock", 5), KEY, NO_KEY_UPDATE, 9) == bool(protection)
 

@@ -5,7 +5,7 @@ import os
 import signal
 import sys
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from dataclasses import replace
 from pathlib import Path
 from random import Random
@@ -52,13 +52,29 @@ def pytest_collection_finish() -> None:
     from tests.simulator.runner.coverage import resolve_lazy_imports
 
     resolve_lazy_imports()  # Tests patch many names. The programs that they start keep their imports lazy.
-    # Every full collection would visit all modules and test items again.
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _frozen_heap() -> None:
+    """Keep the modules, the test items and what earlier tests have cached out of every further collection."""
     gc.collect()
     gc.freeze()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Record the CPU time of a test and of the processes that it has waited for, if `--cpu-times` asks for it."""
+    started_at = sum(os.times()[:4])
+    result = yield
+    if path := item.config.getoption("--cpu-times"):
+        with open(path, "a") as file:
+            file.write(f"{sum(os.times()[:4]) - started_at:.2f}\t{item.nodeid}\n")
+    return result
+
+
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--tier", choices=("quick", "extended", "long"), action="append", help="run only these tiers")
+    parser.addoption("--cpu-times", metavar="FILE", help="append each test's CPU seconds and id to this file")
     parser.addoption("--rewrite", action="store_true", help="write the current output into the golden scripts")
     parser.addoption("--examples", type=int, help="run this many random examples, different ones each time")
     parser.addoption("--redraw", type=int, help="draw other latencies in every simulation, the same for each number")

@@ -14,4 +14,5 @@ forking.py      the runs of schedules in forked processes
 campaign.py     the resumable search with two departures
 raft_states.py  the search of all states of three Raft cores
 raft_bounds.py  the starting states and the inputs of that search
+raft_support.py support between its nodes, without a clock
 """

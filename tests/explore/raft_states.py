@@ -3,6 +3,7 @@
 A sent message stays deliverable forever, which covers loss, duplication and reordering. A state is therefore the
 three replicas, and a set of facts: the sent messages, the elections and commits so far, and the unused inputs. A state
 needs no visit if another has the same replicas and all of its facts. Each distinct step of a replica runs only once.
+The cores run with leases and pre-votes, as in a node. No clock runs: timers and the changes of support are inputs.
 """
 
 import pickle
@@ -11,11 +12,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cache
 from io import BytesIO
+from math import inf
 from typing import NamedTuple
 
 from argosy.node.raft.messages import AppendReply, Entry, EntryKind, RaftMessage, Role
 from argosy.testing.checkers.history import Violation
-from tests.explore.raft_bounds import SEARCHES, SETTINGS, Bounds, Input
+from tests.explore.raft_bounds import SEARCHES, Bounds, Input
+from tests.explore.raft_support import TimelessCluster, holds_lease
 from tests.node.raft.cluster import RaftCluster, RaftNode
 from tests.node.raft.single_replica import receive
 
@@ -57,7 +60,14 @@ class Acknowledged:
     log: tuple[Entry, ...]
 
 
-Fact = Input | Delivery | Elected | Committed | Acknowledged
+@dataclass(frozen=True)
+class Leased:
+    """The leader of a term holds a lease. Unlike other facts, this can end, so it is derived from each state."""
+
+    term: int
+
+
+Fact = Input | Delivery | Elected | Committed | Acknowledged | Leased
 
 
 class State(NamedTuple):
@@ -95,7 +105,9 @@ class _Search:
         self._conflicts: dict[Facts, Facts] = defaultdict(int)
         self._replicas: dict[bytes, bytes] = {}
         self._start = bounds.cluster
+        self._promised_epochs: dict[bytes, int] = {}
         self._step = cache(self._run_step)
+        self._lease = cache(self._find_lease)
         self._single_use = sum(map(self._bit, bounds.inputs))
         nodes = bounds.cluster.nodes.values()
         syncs = sum(self._bit(Input(each.replica_id, sync)) for each in nodes if each.disk_paused)
@@ -120,23 +132,31 @@ class _Search:
                 try:
                     step = self._step(replica, cause)
                     new_facts = step.facts & ~state.facts
-                    if new_facts:
-                        self._check(new_facts, state.facts | new_facts)
+                    if not new_facts and step.replica is replica:
+                        continue
+                    replicas = (*state.replicas[:position], step.replica, *state.replicas[position + 1 :])
+                    self._check(new_facts | self._leases(replicas), state.facts | new_facts)
                 except Exception as error:
                     error.add_note(self._describe_path(state, cause))
                     raise
-                if new_facts or step.replica is not replica:
-                    replicas = (*state.replicas[:position], step.replica, *state.replicas[position + 1 :])
-                    used = cause & self._single_use
-                    successors.append(State(replicas, state.facts & ~used | new_facts, state, cause))
-                    if step.replica is replica and not used:  # This successor can do all that `state` can.
-                        return successors[-1:]
+                used = cause & self._single_use
+                successors.append(State(replicas, state.facts & ~used | new_facts, state, cause))
+                if step.replica is replica and not used:  # This successor can do all that `state` can.
+                    return successors[-1:]
         return successors
+
+    def _leases(self, replicas: tuple[bytes, ...]) -> Facts:
+        promised_epochs = tuple(self._promised_epochs[each] for each in replicas)
+        return sum({self._lease(each, promised_epochs) for each in replicas})
+
+    def _find_lease(self, replica: bytes, promised_epochs: tuple[int, ...]) -> Facts:
+        raft = pickle.loads(replica).raft
+        return self._bit(Leased(raft.term)) if holds_lease(raft, promised_epochs) else 0
 
     def _run_step(self, replica: bytes, cause: Facts) -> Step:
         """Step a copy of a replica, in a cluster of its own that has the checks of a single replica."""
         event = self._facts[cause]
-        cluster = _DurableCluster(0, 0, SETTINGS, rng=float)
+        cluster = _DurableCluster(voters=0)
         cluster.cuts = self._start.cuts
         cluster.snapshots = self._start.snapshots
         cluster.read_min_indexes = self._start.read_min_indexes
@@ -151,12 +171,16 @@ class _Search:
         return Step(self._freeze(node), self._observe(cluster))
 
     def _freeze(self, node: RaftNode) -> bytes:
-        """Return the same pickle for all equal replicas."""
+        """Return the same pickle for all replicas that are equal apart from their timers, which only inputs expire."""
+        raft = node.raft
+        raft.deadline, raft.election_timeout, raft.campaign_scheduled = inf, 0.0, False
         contents = BytesIO()
         pickler = pickle.Pickler(contents)
         pickler.fast = True  # Without a memo, the bytes do not depend on which equal objects are identical.
         pickler.dump(node)
-        return self._replicas.setdefault(contents.getvalue(), pickle.dumps(node))
+        replica = self._replicas.setdefault(contents.getvalue(), pickle.dumps(node))
+        self._promised_epochs[replica] = node.promised_epoch
+        return replica
 
     def _observe(self, cluster: RaftCluster) -> Facts:
         facts: list[Fact] = [Delivery(target, source, repr(each), each) for source, target, each in cluster.queue]
@@ -201,7 +225,7 @@ class _Search:
         return f"{earlier}\n  n{event.replica_id}: {text}"
 
 
-class _DurableCluster(RaftCluster):
+class _DurableCluster(TimelessCluster):
     """A cluster that checks every message against its sender's disk, even one that the core sends at once."""
 
     def send(self, node: RaftNode, target: int, message: RaftMessage) -> None:
@@ -210,7 +234,7 @@ class _DurableCluster(RaftCluster):
 
 
 def _broken_property(one: Fact, other: Fact) -> str:
-    """Return the property of the paper's figure 3 that two facts break together, if any."""
+    """Return the property that two facts break together, if any. All but the last are from the paper's figure 3."""
     match one, other:
         case Elected(), Elected() if one.term == other.term and one.leader != other.leader:
             return "election safety"
@@ -220,7 +244,9 @@ def _broken_property(one: Fact, other: Fact) -> str:
             return "leader completeness"
         case Elected(), Acknowledged() if one.term == other.term and _diverge(one.log, other.log):
             return "log matching"
-        case Committed() | Acknowledged(), Elected():
+        case Elected(), Leased() if one.term > other.term:
+            return "lease safety"
+        case Committed() | Acknowledged() | Leased(), Elected():
             return _broken_property(other, one)
     return ""
 

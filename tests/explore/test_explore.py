@@ -10,9 +10,12 @@ import sys
 import pytest
 
 from tests.explore.departures import DELAY_SECONDS, Sent, can_be_overtaken
+from tests.explore.raft_bounds import SEARCHES
+from tests.explore.raft_states import search
 from tests.explore.shapes import GROUPS
 from tests.mutants.mutant import ROOT
 
+LARGE_SEARCHES = ("raft-replacement", "raft-shrinking", "raft-steady", "raft-transfer")
 FORGET_LOW_WATER_MARK = """
 import sys
 from argosy.ranges.state.timestamp_cache import RangeLeaderState
@@ -28,9 +31,16 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "raft", "shapes"])
+@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "shapes"])
 def test_nothing_fails_within_the_bounds(group):
     explore("--only", group, "--departures", "1", "--every", "7")
+
+
+@pytest.mark.parametrize(
+    "name", [each if each not in LARGE_SEARCHES else pytest.param(each, marks=pytest.mark.long) for each in SEARCHES]
+)
+def test_no_state_of_raft_is_unsafe(name):
+    assert search(name) > 1
 
 
 @pytest.mark.long

@@ -10,6 +10,7 @@ simulated. Every step checks the properties that must hold in any schedule:
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from math import inf
 from typing import Any
 
 from argosy.node.raft import messages as m
@@ -21,6 +22,7 @@ from tests.node.raft.single_replica import Ready, receive, take_work
 
 INITIAL_HARD_STATE = HardState(0, 0, 0)
 LOG_START = EntryId(0, 0)
+NODE_ID_MAX = 30
 
 
 @dataclass
@@ -93,6 +95,8 @@ class RaftNode:
 class RaftCluster:
     """Replicas 1 to n, each on the node with the same id. Messages wait in `queue` until they are delivered."""
 
+    node_class = RaftNode
+
     def __init__(
         self,
         voters: int = 3,
@@ -119,7 +123,7 @@ class RaftCluster:
 
     def add(self, replica_id: int, configuration: Configuration = EMPTY_CONFIGURATION) -> RaftNode:
         """Add and start a replica with an empty disk."""
-        node = self.nodes[replica_id] = RaftNode(replica_id)
+        node = self.nodes[replica_id] = self.node_class(replica_id)
         node.disk.configuration = configuration
         self._start(node)
         return node
@@ -283,7 +287,7 @@ class RaftCluster:
 
     def _check_after_append(self, node: RaftNode, target: int, message: Any) -> None:
         disk = node.disk
-        if isinstance(message, m.VoteReply) and message.granted:
+        if isinstance(message, m.VoteReply) and message.granted and not message.pre_vote:
             voted = disk.hard_state.term == message.term and disk.hard_state.vote == target
             assert voted or disk.hard_state.term > message.term, "a vote must be durable before it is sent"
         if isinstance(message, m.AppendReply):
@@ -353,6 +357,15 @@ class RaftCluster:
 
     def node_of(self, replica_id: int) -> int:
         return node_of(self.nodes[replica_id].raft.configuration, replica_id)
+
+
+class LeaselessCluster(RaftCluster):
+    """A cluster whose nodes all seem live, but whose replicas fortify no leader. No leader then gets a lease."""
+
+    def _start(self, node: RaftNode) -> None:
+        super()._start(node)
+        for other in range(1, NODE_ID_MAX + 1):
+            node.raft.support.record_grant(other, 1, inf)
 
 
 def format_body(entry: Entry) -> str:

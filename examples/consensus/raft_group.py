@@ -1,12 +1,13 @@
 """One Raft group on a virtual clock and network, for the lessons in this folder.
 
-Each node is an instance of Argosy's own Raft core. Leases, pre-vote and quiescence are off, which leaves the algorithm
-of the Raft paper. Disk writes finish at once.
+Each node is an instance of Argosy's own Raft core. The nodes give each other no support, so there are no leases, and
+pre-vote is off. That leaves the algorithm of the Raft paper. Disk writes finish at once.
 """
 
 import heapq
 from collections.abc import Callable, Iterable
 from itertools import count
+from math import inf
 from random import Random
 
 from argosy.node.raft import messages as m
@@ -15,7 +16,8 @@ from argosy.node.raft.core import Raft
 from argosy.node.raft.membership import EMPTY_CONFIGURATION
 from argosy.node.raft.rows import RaftRow, decode_row
 
-SETTINGS = RaftSettings(leases=False, pre_vote=False, check_quorum=False, uninitialized_waits=False)
+SETTINGS = RaftSettings(pre_vote=False, uninitialized_waits=False)
+NODES_MAX = 9
 ELECTION_MESSAGES = (m.VoteRequest, m.VoteReply)
 LOG_MESSAGES = (m.Append, m.AppendReply, m.AppendReject)
 
@@ -48,6 +50,7 @@ class RaftGroup:
         self.nodes[node] = Raft(
             node, configuration, m.HardState(0, 0, 0), m.EntryId(0, 0), (), 0, SETTINGS, self._random_timeout, self.now
         )
+        self.nodes[node].support.live_until = dict.fromkeys(range(1, NODES_MAX + 1), inf)  # No node seems to be down.
         self.applied[node], self._roles[node] = [], (m.Role.FOLLOWER, 0)
 
     def _random_timeout(self) -> float:

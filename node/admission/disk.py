@@ -334,7 +334,7 @@ class DiskAdmission:
             return False
         if node in self._budgets and store.now - self._updated_at[node] < DISK_SPACE_POLL_SECONDS:
             return True  # A node that has just started sends reports before it gives support.
-        return not store.settings.leases or self._support.is_live(node, store.now)
+        return self._support.is_live(node, store.now)
 
     def _describe_full(self, nodes: Sequence[int], demand: DiskDemand) -> str:
         """Return the error text for a command that does not fit on these nodes."""

@@ -28,10 +28,10 @@ The store passes in inputs and messages, and then takes the output. No call bloc
   heartbeat. When small commands arrive one by one, a follower defers the commit index and applies several together.
 - Read: the leader answers locally until `lease_until`. Without a lease it runs a ReadIndex round, in which a quorum
   answers a numbered heartbeat.
-- Steady group: with support enabled, a leader under a lease and its followers end their timers. The store then calls
-  `on_pass` in place of ticks (rules Z10 to Z12).
+- Steady group: a leader under a lease and its followers end their timers. The store then calls `on_pass` in place of
+  ticks (rules Z10 to Z12).
 - Idle group: the leader quiesces the group after `idle_seconds`. The group then has no messages and no timers, and
-  keeps its lease. Without support, heartbeats and election timers always run.
+  keeps its lease.
 
 Modules
 -------
@@ -52,6 +52,7 @@ Modules
     quiescence.py   ending the timers of steady and idle groups, and waking them
 
 tests/node/raft/test_paper.py tests the cited claims, and tests/node/raft/scripts holds scenario scripts.
+tests/explore/raft_states.py searches all states of three cores within small bounds, with leases and pre-votes.
 
 Invariants
 ----------
@@ -82,8 +83,8 @@ Duties of the store
 - Deliver a SnapshotOffer only when all its rows have arrived, and SnapshotApplied only when they are durable. After a
   crash between the state write and the log write, restart the log at the snapshot's position, unless the log holds that
   exact entry.
-- With support enabled, share one up-to-date `SupportTable` among the cores, and step SupportGranted and
-  SupportWithdrawn into the groups that have a member on that node. Never reuse a support epoch.
+- Share one up-to-date `SupportTable` among the cores, and step SupportGranted and SupportWithdrawn into the groups that
+  have a member on that node. Never reuse a support epoch.
 
 Not in the core
 ---------------

@@ -19,7 +19,7 @@ def on_election_timeout(raft: "Raft") -> None:
         return
     if is_fortifying(raft, raft.replica_id):
         probe_leader(raft)
-    elif raft.settings.leases and not has_quorum_support(raft):
+    elif not has_quorum_support(raft):
         # No quorum is reachable, so an election could not be won (rule Z5).
         _reset_timer_with_backoff(raft, unanswered=True)
     else:
@@ -56,7 +56,7 @@ def _reset_timer_with_backoff(raft: "Raft", unanswered: bool) -> None:
     """
     previous_timeout = raft.election_timeout
     raft.reset_election_timer()
-    if unanswered and raft.settings.leases:
+    if unanswered:
         raft.election_timeout = max(
             raft.election_timeout, min(2 * previous_timeout, raft.settings.election_seconds_max)
         )
@@ -89,7 +89,7 @@ def on_vote_request(raft: "Raft", source: int, message: VoteRequest) -> None:
         granted = up_to_date and message.term > raft.term
         raft.send(source, VoteReply(message.term if granted else raft.term, granted, pre_vote=True))
         is_waiting = not raft.leader and (raft.campaign_scheduled or raft.pre_voting)
-        if not up_to_date and is_waiting and raft.fortified_leader is None and raft.settings.leases:
+        if not up_to_date and is_waiting and raft.fortified_leader is None:
             raft.deadline = min(raft.deadline, raft.now)  # This replica takes the candidate's turn (rule Z5).
         return
     if not up_to_date or raft.vote not in (0, source) or raft.leader:

@@ -14,10 +14,7 @@ HEARTBEAT_STRETCH_MAX: Final = 3  # Followers would probe a leader that is silen
 
 @dataclass(frozen=True, slots=True)
 class RaftSettings:
-    """The settings of a Raft core.
-
-    With `leases`, the core follows the rules of docs/internals/replication.md. Without them, the core is plain Raft.
-    """
+    """The settings of a Raft core. The rules that they name are in docs/internals/replication.md."""
 
     heartbeat_seconds: float = 0.1
     election_seconds_min: float = 0.6  # The timeout is random, between this and twice this.
@@ -31,8 +28,6 @@ class RaftSettings:
     # The number of small entries that a follower applies together, so that they share the fixed cost of applying.
     apply_batch_entries_max: int = 10
     pre_vote: bool = True
-    check_quorum: bool = True
-    leases: bool = True
     support_seconds: float = 0.7  # The support duration D, and the restart grace period (rule P6).
     unsupported_seconds_max: float = 0.5  # A leader without a quorum's support steps down after this (rule Z6).
     # Whether an uninitialized replica ignores leaders at first, since a pending split may initialize it.
@@ -61,11 +56,6 @@ class RaftSettings:
         """
         interval = stretch * self.heartbeat_seconds
         return (now / interval + HEARTBEAT_EPSILON) // 1 * interval + interval
-
-    @property
-    def missed_heartbeats_max(self) -> int:
-        """The number of unanswered heartbeats after which check quorum considers a voter inactive."""
-        return max(2, round(self.election_seconds_min / self.heartbeat_seconds))
 
     @property
     def stalled_heartbeats_max(self) -> int:

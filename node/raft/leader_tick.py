@@ -1,4 +1,4 @@
-"""A leader's periodic checks: loss of support, transfer timeout, check quorum and disk stall."""
+"""A leader's periodic checks: loss of support, transfer timeout and disk stall."""
 
 from math import inf
 
@@ -8,13 +8,12 @@ from argosy.node.raft.leader import broadcast_heartbeat, send_deferred, send_hea
 from argosy.node.raft.lease import has_quorum_support
 from argosy.node.raft.progress import REPLICATE, LeaderState, Progress
 from argosy.node.raft.quiescence import has_confirmed_log, maybe_become_steady, maybe_quiesce
-from argosy.node.raft.quorum import quorum_value
 lazy from argosy.node.raft.core import Raft
 
 
 def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
     """Step down if a check fails. Otherwise quiesce the group or send the heartbeat that is due."""
-    if raft.settings.leases and _lost_support(raft, leader):
+    if _lost_support(raft, leader):
         step_down(raft)
     elif raft.now < raft.deadline:
         return
@@ -25,7 +24,7 @@ def on_leader_tick(raft: "Raft", leader: LeaderState) -> None:
         campaign(raft)  # The lease is revoked for this term, but a new term allows one (rule P5).
     elif not leader.followers:
         raft.deadline = inf
-    elif _lost_quorum(raft, leader) or _is_disk_stalled(raft, leader):
+    elif _is_disk_stalled(raft, leader):
         step_down(raft)
     elif maybe_become_steady(raft, leader):
         _send_due(raft, leader)
@@ -72,18 +71,6 @@ def _needs_heartbeat(raft: "Raft", leader: LeaderState, progress: Progress) -> b
     return progress.sent_commit < raft.applied
 
 
-def _lost_quorum(raft: "Raft", leader: LeaderState) -> bool:
-    """Return whether check quorum fails.
-
-    It counts heartbeats instead of seconds, so that a pause of this node does not look like silent followers.
-    """
-    settings = raft.settings
-    if settings.leases or not settings.check_quorum:
-        return False
-    limit = -settings.missed_heartbeats_max
-    return any(quorum_value([-each.missed_heartbeats for each in half]) <= limit for half in leader.voter_sets)
-
-
 def _is_disk_stalled(raft: "Raft", leader: LeaderState) -> bool:
     """Count a heartbeat without disk progress, and return whether the stall is long enough to step down.
 
@@ -101,7 +88,7 @@ def _transfer_timed_out(raft: "Raft", leader: LeaderState) -> bool:
     if not leader.transferee or raft.now < leader.transfer_deadline:
         return False
     leader.transferee, timeout_now_sent = 0, leader.timeout_now_sent
-    return timeout_now_sent and raft.settings.leases and raft.may_campaign
+    return timeout_now_sent and raft.may_campaign
 
 
 def _lost_support(raft: "Raft", leader: LeaderState) -> bool:

@@ -142,8 +142,6 @@ def is_fortifying(raft: "Raft", candidate: int) -> bool:
     A `candidate` of 0 stands for any replica. A leader with a quorum's support fortifies itself. A vote for a replica
     on the supported node is allowed.
     """
-    if not raft.settings.leases:
-        return False
     if raft.leader_state is not None:
         return candidate != raft.replica_id and has_quorum_support(raft)
     fortified = raft.fortified_leader
@@ -178,8 +176,6 @@ def compute_lease(raft: "Raft") -> float:
     """Return the time until which a quorum of voters is known to fortify this leader, or -inf (rule P4)."""
     leader = raft.leader_state
     assert leader is not None, "only leaders have leases"
-    if not (raft.settings.leases or leader.is_sole_voter()):
-        return -inf
     until = inf
     for half in leader.voter_sets:
         until = min(until, quorum_value([voter_support_until(raft, each) for each in half]))
@@ -223,6 +219,6 @@ def restart_grace_until(raft: "Raft", now: float) -> float:
     have fortified a leader and crashed before its first term was durable.
     """
     configurations = [each for _, each in raft.prior_configurations] + [raft.configuration]
-    if not raft.settings.leases or all(_is_sole_voter_in(raft.replica_id, each) for each in configurations):
+    if all(_is_sole_voter_in(raft.replica_id, each) for each in configurations):
         return NEVER
     return now + raft.settings.support_seconds if raft.term else raft.support.grace_until

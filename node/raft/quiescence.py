@@ -36,8 +36,7 @@ if TYPE_CHECKING:
 
 def maybe_become_steady(raft: "Raft", leader: "LeaderState") -> bool:
     """End the timer of a leader that serves under a lease and only replicates (rule Z10). Returns whether it did."""
-    is_allowed = raft.settings.leases and raft.support.allows_steady
-    if not (is_allowed and raft.can_serve and raft.lease_until > raft.now):
+    if not (raft.support.allows_steady and raft.can_serve and raft.lease_until > raft.now):
         return False
     if raft.configuration_index > raft.applied or _has_other_work(raft, leader):
         return False
@@ -51,11 +50,7 @@ def maybe_become_steady(raft: "Raft", leader: "LeaderState") -> bool:
 
 def maybe_quiesce(raft: "Raft", leader: "LeaderState") -> bool:
     """Quiesce the group if it is idle and all live followers are caught up (rule Z1). Returns whether it did."""
-    if (
-        not raft.settings.leases
-        or raft.now - leader.last_active_at < raft.settings.idle_seconds
-        or not _is_idle(raft, leader)
-    ):
+    if raft.now - leader.last_active_at < raft.settings.idle_seconds or not _is_idle(raft, leader):
         return False
     live = [each for each in leader.followers if raft.support.is_live(each.member.node, raft.now)]
     if raft.lease_until <= raft.now or any(not _is_caught_up(raft, each) for each in live):

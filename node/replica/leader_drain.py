@@ -99,9 +99,5 @@ def _pick_transfer_target(
         if each.replica_id != replica.replica_id and each.node not in full_nodes
     ]
     connected = [each for each in others if each.node in peers.connection_by_node]
-    eligible = [
-        each.replica_id
-        for each in connected
-        if not store.settings.leases or replica.raft.support.is_supported_by(each.node, store.now)
-    ]
+    eligible = [each.replica_id for each in connected if replica.raft.support.is_supported_by(each.node, store.now)]
     return max(eligible, key=lambda replica_id: match.get(replica_id, 0), default=0)

@@ -49,9 +49,6 @@ class FaultIndexes(click.ParamType):
 @click.option("--faults", type=FaultIndexes(), help="Inject only these faults of the schedule: 3,7,12 or none.")
 @click.option("--files", is_flag=True, help="Use real log and state stores, in a temporary directory.")
 @click.option("--wild-clocks", is_flag=True, help="Let clocks exceed their drift bound, and check only Raft safety.")
-@click.option(
-    "--leases/--no-leases", default=True, help="Use leases, or plain Raft with ReadIndex and without quiescence."
-)
 @click.option("--zones", is_flag=True, help="Put the nodes into regions and zones, and let whole ones fail.")
 @click.option("--notes", is_flag=True, help="Print faults, crashes, admin operations and role changes.")
 @click.option("--trace", "frames", is_flag=True, help="Print every message, in addition to the output of --notes.")
@@ -83,7 +80,7 @@ def main(**options: Any) -> None:
     for seed in range(options["seed"], options["seed"] + options["count"]):
         run = RunConfig(
             seed, options["workload"], seconds, options["nodes"], options["faults"],
-            options["files"], options["wild_clocks"], options["leases"], options["zones"],
+            options["files"], options["wild_clocks"], options["zones"],
             Variation.of_seed(seed, options["off"], options["audit"], options["tiny"]),
         )  # fmt: skip
         trace = partial(enable_trace, write=click.echo, frames=options["frames"])

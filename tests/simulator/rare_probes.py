@@ -13,7 +13,6 @@ PROBES_OF_TEST = {
     "tests/node/raft": (
         "raft: pre-vote lost",
         "raft: election lost",
-        "raft: leader fails check quorum",
         "raft: leader's disk stalls",
         "raft: leadership transfer times out",
     ),

@@ -38,7 +38,6 @@ class RunConfig:
     faults: tuple[int, ...] | None = None
     files: bool = False
     wild_clocks: bool = False
-    leases: bool = True
     zones: bool = False
     variation: Variation = RELEASED
 
@@ -67,7 +66,7 @@ class RunConfig:
         """Return a simulation with these parameters that has not run yet. The caller applies the variation."""
         return Simulation(
             self.seed, FURTHER_WORKLOADS.get(self.workload, self.workload), self.seconds, self.nodes,
-            faults=self.faults, files=self.files, wild_clocks=self.wild_clocks, leases=self.leases,
+            faults=self.faults, files=self.files, wild_clocks=self.wild_clocks,
             zones=random_layout(self.seed) if self.zones else None,
         )  # fmt: skip
 
@@ -91,8 +90,6 @@ class RunConfig:
             words.append("--files")
         if self.wild_clocks:
             words.append("--wild-clocks")
-        if not self.leases:
-            words.append("--no-leases")
         if self.zones:
             words.append("--zones")
         return " ".join([*words, self.variation.options()])

@@ -36,7 +36,6 @@ LONG_EVERY = 10  # Every tenth run is ten times as long. All workloads get long 
 LONG_FACTOR = 10
 FILES_EVERY = 25  # One run in this many uses real files.
 WILD_CLOCKS_EVERY = 10  # One run in this many lets clocks exceed their drift bound.
-NO_LEASES_EVERY = 20  # One run in this many has no leases.
 ZONES_EVERY = 7  # One run in this many has zones.
 FURTHER_EVERY = 13  # One seed in this many also runs the `FURTHER_WORKLOADS`.
 # While a probe is missing, further batches of runs follow the planned ones.
@@ -111,7 +110,7 @@ def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Itera
     """Yield runs with consecutive seeds, cycling through the workloads."""
     workloads = Random(seed).sample(sorted(WORKLOADS), len(WORKLOADS))  # Each soak gives others the long runs.
     # If the cycle shared a factor with the period of a kind of run, some workloads would never get that kind.
-    while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * NO_LEASES_EVERY * ZONES_EVERY) > 1:
+    while gcd(len(workloads), LONG_EVERY * FILES_EVERY * WILD_CLOCKS_EVERY * ZONES_EVERY) > 1:
         workloads.append(workloads[len(workloads) - len(WORKLOADS)])
     number = 0
     while True:
@@ -119,7 +118,7 @@ def generate_runs(seed: int, seconds: float, audit: bool | None = None) -> Itera
         files, wild = number % FILES_EVERY == FILES_EVERY - 1, number % WILD_CLOCKS_EVERY == WILD_CLOCKS_EVERY // 2
         yield RunConfig(
             seed + number, workloads[number % len(workloads)], seconds * (LONG_FACTOR if long else 1),
-            files=files, wild_clocks=wild, leases=number % NO_LEASES_EVERY != 2, zones=number % ZONES_EVERY == 3,
+            files=files, wild_clocks=wild, zones=number % ZONES_EVERY == 3,
             variation=Variation.of_seed(seed + number, audit=audit),
         )  # fmt: skip
         number += 1

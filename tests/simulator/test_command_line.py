@@ -114,7 +114,6 @@ def test_failure_kind_ignores_variable_parts(failing_schedule):
         *(RunConfig(5, "lists", 7.5, 4, faults) for faults in (None, (), (1, 12))),
         RunConfig(5, files=True),
         RunConfig(5, wild_clocks=True),
-        RunConfig(5, leases=False),
         RunConfig(5, variation=Variation.of_seed(5, ("local-reads",), audit=True, tiny=2)),
     ],
 )
@@ -122,7 +121,7 @@ def test_replay_command_contains_every_run_parameter(run):
     arguments = run.command_line().split()[3:]
     context = main.make_context("simulator", arguments)
     params = context.params
-    names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks", "leases")
+    names = ("seed", "workload", "seconds", "nodes", "faults", "files", "wild_clocks")
     variation = Variation.of_seed(params["seed"], params["off"], params["audit"], params["tiny"])
     parsed = RunConfig(*(params[name] for name in names), variation=variation)
     assert parsed == run

@@ -53,8 +53,6 @@ QUICK = ("bank", "lists", "registers", "sql", "sql-rows")
 SHORT_SECONDS = 10.0
 # Their long transactions commit rarely under heavy faults, above all on slow disks.
 SECONDS_OF = dict.fromkeys(("sql-code", "sql-mixed", "sql-triggers"), 3 * DEFAULT_SECONDS)
-# The soak also runs the other workloads without leases.
-WITHOUT_LEASES = ("bank", "counters", "crowd", "cycle", "followers", "lists", "registers", "sets", "sql")
 
 
 def run(config, record_totals):
@@ -101,19 +99,9 @@ def test_guarantees_hold_with_audits_and_fewer_shortcuts(workload):
 
 
 @pytest.mark.long
-def test_guarantees_hold_without_leases(record_totals):
-    with measure_coverage(PROBES) as reached:
-        for seed, workload in enumerate(WITHOUT_LEASES):
-            run(RunConfig(seed, workload, leases=False), record_totals)
-    assert reached["raft: leader fails check quorum"]
-    assert not reached["raft: group quiesces (Z1)"]
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("leases", [False, True])
-def test_largest_values_commit_with_a_short_election_timeout(leases, record_totals):
-    """With leases, this seed's links take twice the election timeout for one such value."""
-    run(RunConfig(711930962, "blobs", leases=leases), record_totals)
+def test_largest_values_commit_with_a_short_election_timeout(record_totals):
+    """This seed's links take twice the election timeout for one such value."""
+    run(RunConfig(711930962, "blobs"), record_totals)
 
 
 @pytest.mark.long

@@ -146,7 +146,7 @@ def test_every_workload_gets_every_kind_of_run():
     # The cycle of workloads is padded with repetitions, so it is longer than their list.
     runs = [run for run, _ in zip(generate_runs(7, SECONDS), range(FILES_EVERY * 2 * len(WORKLOADS)), strict=False)]
     kinds = (lambda run: run.seconds > SECONDS, lambda run: run.files, lambda run: run.wild_clocks)
-    for kind in (*kinds, lambda run: not run.leases, lambda run: run.zones):
+    for kind in (*kinds, lambda run: run.zones):
         assert {run.workload for run in runs if kind(run)} == set(WORKLOADS)
 
 

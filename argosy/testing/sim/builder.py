@@ -87,7 +87,6 @@ class ClusterBuilder:
     - With `nodes` 0, the zones or the seed give their number.
     - With `allow_eager`, the cluster balances by load, and the seed may lower the thresholds for splits and merges.
     - With `wild_clocks`, clocks exceed their drift bound, so leases are not checked.
-    - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
     - With `zones`, nodes and clients get the layout's localities.
     """
 
@@ -101,7 +100,6 @@ class ClusterBuilder:
         clients: int,
         allow_eager: bool = False,
         wild_clocks: bool = False,
-        leases: bool = True,
         zones: ZoneLayout | None = None,
     ) -> None:
         self.world = SimWorld(seed)
@@ -114,7 +112,7 @@ class ClusterBuilder:
         self.durability_checker = DurabilityLeaseChecker(self.cluster, check_leases=not wild_clocks)
         self.durability_checker.observe_steps()
         self.cluster.changes_addresses = Random(f"homes of {seed}").random() < ADDRESS_CHANGE_PROBABILITY
-        self.settings = _random_settings(rng, configured_rate_error, seed, leases)
+        self.settings = _random_settings(rng, configured_rate_error, seed)
         self._intent_wait_seconds = Random(f"patience of {seed}").choice(INTENT_WAIT_SECONDS)
         self.slowness = Random(f"slowness of {seed}").choice(SLOWNESS)
         for _ in range(nodes or (len(zones.sites) if zones else rng.choice((3, 3, 4, 5)))):
@@ -180,12 +178,11 @@ class ClusterBuilder:
         return store
 
 
-def _random_settings(rng: Random, clock_rate_error: float, seed: int, leases: bool) -> NodeSettings:
+def _random_settings(rng: Random, clock_rate_error: float, seed: int) -> NodeSettings:
     limits = Random(f"limits of {seed}")
     return NodeSettings(
         election_seconds_min=rng.choice(ELECTION_SECONDS),
         clock_rate_error=clock_rate_error,
-        leases=leases,
         deferred_apply_bytes=DEFERRED_APPLY_BYTES[seed % 2],
         entries_per_append_max=limits.choice(ENTRIES_PER_APPEND),
         log_retained_entries=limits.choice(LOG_RETENTION_ENTRIES),

@@ -6,7 +6,7 @@ from argosy.node.raft import messages as m
 from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.membership import all_members
 from argosy.node.raft.messages import Role
-from tests.node.raft.cluster import RaftCluster
+from tests.node.raft.cluster import LeaselessCluster, RaftCluster
 
 
 class Schedule:
@@ -23,14 +23,8 @@ class Schedule:
         )  # fmt: skip
 
     def build(self, seed: int) -> RaftCluster:
-        settings = RaftSettings(
-            leases=False,
-            pre_vote=seed % 3 != 0,
-            check_quorum=seed % 4 != 0,
-            in_flight_appends_max=3,
-            entries_per_append_max=3,
-        )
-        return RaftCluster(self.rng.choice((3, 3, 5)), 0, settings, self.rng.random)
+        settings = RaftSettings(pre_vote=seed % 3 != 0, in_flight_appends_max=3, entries_per_append_max=3)
+        return LeaselessCluster(self.rng.choice((3, 3, 5)), 0, settings, self.rng.random)
 
     def run(self, steps: int) -> None:
         actions, weights = zip(*self.actions, strict=True)

@@ -1,6 +1,6 @@
 """The commands of the golden scripts in tests/node/raft/scripts, which run on a `RaftCluster`.
 
-    cluster 3 [learners=1] [leader=1] [plain] [pre_vote=no] [check_quorum=no] [in_flight=2] [entries=1] [bytes=10]
+    cluster 3 [learners=1] [leader=1] [plain] [pre_vote=no] [in_flight=2] [entries=1] [bytes=10]
     propose 1 "x"
     read 1 7
     change 1 voters=1,2 [learners=3]
@@ -16,7 +16,7 @@
     support by=2 for=1 (epoch=1 seconds=5 [unnotified] | withdraw)
     status
 
-The nodes of a cluster support each other, unless it is `plain`: Raft without leases, as in the paper.
+The nodes of a cluster support each other, unless it is `plain`: they then only seem live, and there is no lease.
 
 In the output, `n1@2` is replica 1 in term 2, and `3@2` is the entry with index 3 and term 2. The arrow → marks a sent
 message, ⇥ a lost message, and ⇨ a change of state.
@@ -30,7 +30,7 @@ from argosy.node.raft.config import RaftSettings
 from argosy.node.raft.core import Raft
 from argosy.node.raft.progress import ProgressState
 from tests.golden import Command, Verb
-from tests.node.raft.cluster import RaftCluster
+from tests.node.raft.cluster import LeaselessCluster, RaftCluster
 from tests.node.raft.single_replica import give_support, receive_support, withdraw_support
 
 
@@ -81,17 +81,17 @@ class RaftScript:
     def do_cluster(self, command: Command) -> None:
         options, words = command.options, command.words
         settings = RaftSettings(
-            leases="plain" not in words,
             pre_vote=options.get("pre_vote") != "no",
-            check_quorum=options.get("check_quorum") != "no",
             in_flight_appends_max=int(options.get("in_flight", 64)),
             entries_per_append_max=int(options.get("entries", 1024)),
             append_bytes_max=int(options.get("bytes", 1 << 20)),
             uninitialized_waits=False,
         )
-        self.cluster = RaftCluster(command.number(0), int(options.get("learners", 0)), settings)
+        is_plain = "plain" in words
+        cluster_class = LeaselessCluster if is_plain else RaftCluster
+        self.cluster = cluster_class(command.number(0), int(options.get("learners", 0)), settings)
         self.states = {}
-        if settings.leases:
+        if not is_plain:
             for one in self.cluster.nodes:
                 for other in self.cluster.nodes:
                     if one != other:
@@ -194,7 +194,8 @@ class RaftScript:
     def do_status(self, command: Command) -> None:
         for _, node in sorted(self.cluster.nodes.items()):
             raft = node.raft
-            lease = f" lease={raft.lease_until:g}" if raft.leader_state and self.cluster.settings.leases else ""
+            shows_lease = raft.leader_state and not isinstance(self.cluster, LeaselessCluster)
+            lease = f" lease={raft.lease_until:g}" if shows_lease else ""
             log = f"log=({raft.log.base} {raft.last_entry_id}] commit={raft.commit} applied={raft.applied}"
             self.lines.append(f"{format_state(raft)} {log} {raft.configuration}{lease}")
             for each in raft.status().progress:

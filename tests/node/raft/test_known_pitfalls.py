@@ -102,24 +102,7 @@ def test_leader_with_stalled_disk_steps_down(heartbeat_stretch: int) -> None:
     assert messages_of_type(ready, m.SteppedDown) == [(2, m.SteppedDown(1)), (3, m.SteppedDown(1))]
 
 
-# -- check quorum, heartbeats, votes -----------------------------------------------------------------------------
-
-
-def test_check_quorum_counts_missed_heartbeats_not_own_pause() -> None:
-    raft = make_leader(leases=False)
-    raft.step(m.Tick(60.0))
-    assert raft.role is Role.LEADER
-    for tick in range(1, 8):
-        raft.step(m.Tick(60.0 + tick / 10 + EPSILON))
-    assert raft.role is Role.FOLLOWER
-
-
-def test_one_responsive_follower_satisfies_check_quorum() -> None:
-    raft = make_leader(leases=False)
-    for tick in range(1, 30):
-        raft.step(m.Tick(tick / 10))
-        receive(raft, 3, m.HeartbeatReply(1, 0))
-    assert raft.role is Role.LEADER
+# -- heartbeats, votes -------------------------------------------------------------------------------------------
 
 
 def test_term_of_pre_vote_rejection_is_adopted() -> None:
@@ -358,13 +341,9 @@ def test_leader_refuses_admin_requests_during_transfer() -> None:
         assert "transfer is in progress" in str(raft.step(request))
 
 
-@pytest.mark.parametrize("leases", [True, False])
-def test_change_to_unreachable_quorum_is_refused(leases: bool) -> None:
-    raft = make_leader(leases=leases)
+def test_change_to_unreachable_quorum_is_refused() -> None:
+    raft = make_leader()
     del raft.support.supported_by[3]
-    for heartbeat in range(1, raft.settings.missed_heartbeats_max + 2):
-        raft.step(m.Tick(0.1 * heartbeat))
-        deliver(raft, 2, m.HeartbeatReply(1, 0))
     assert "new voters are reachable" in str(raft.step(m.ChangeMembership((1, 3))))
     assert raft.step(m.ChangeMembership((1, 2))) is None
 

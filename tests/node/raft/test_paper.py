@@ -9,11 +9,13 @@ from tests.node.raft.single_replica import (
     apply,
     deliver,
     elect,
+    give_support,
     make_leader,
     make_raft,
     messages_of_type,
     persist,
     take_ready,
+    withdraw_support,
 )
 
 
@@ -245,11 +247,12 @@ def test_thesis_4_2_2_removed_replica_can_finish_uncommitted_change() -> None:
 
 
 def test_thesis_4_2_3_follower_with_live_leader_ignores_vote_request() -> None:
-    raft = make_raft(term=1, leases=False)
+    raft = make_raft(term=1)
+    give_support(raft, 2, 1)
     deliver(raft, 2, m.Heartbeat(1, 0, 0))
     ready = deliver(raft, 3, m.VoteRequest(7, EntryId(9, 9)))
     assert raft.term == 1 and not ready.messages_after_append and not ready.messages
-    raft.step(m.Tick(0.7))
+    raft.step(withdraw_support(raft, 2))
     assert messages_of_type(deliver(raft, 3, m.VoteRequest(7, EntryId(9, 9))), m.VoteReply) == [
         (3, m.VoteReply(7, True))
     ]
@@ -274,12 +277,15 @@ def test_thesis_3_10_transfer_waits_for_target_to_catch_up() -> None:
 
 
 def test_thesis_3_10_unfinished_transfer_is_aborted() -> None:
-    raft = make_leader(leases=False)
+    raft = make_leader()
+    raft.step(m.Propose([b"x"]))  # The target does not catch up in time.
+    persist(raft)
     raft.step(m.TransferLeadership(2))
     for tick in range(1, 12):
         raft.step(m.Tick(tick / 10))
         deliver(raft, 3, m.HeartbeatReply(1, 0))
     assert raft.role is Role.LEADER and raft.accepts_proposals
+    deliver(raft, 2, m.AppendReply(1, 2))
     raft.step(m.TransferLeadership(2))
     assert messages_of_type(take_ready(raft), m.TimeoutNow) == [(2, m.TimeoutNow(1))], "the transfer can be retried"
 

@@ -52,7 +52,7 @@ class DispatcherStore(FakeStore):
     """
 
     def __init__(self) -> None:
-        super().__init__(NodeSettings(leases=False))
+        super().__init__(NodeSettings())
         self.identity = NodeIdentity(b"c" * 16, 2, 1, "n2")
         self.log_batcher, self.is_busy = self, False
         self.stall_seconds = 0.0

@@ -1,5 +1,6 @@
 """The helpers that test_store.py shares with other tests."""
 
+from math import inf
 from typing import Any
 
 from argosy.node.base.codec import decode
@@ -106,7 +107,6 @@ class Node:
 
     def __init__(
         self,
-        leases: bool = False,
         settings: NodeSettings | None = None,
         replica_state: Any = None,
         frames=(),
@@ -125,9 +125,7 @@ class Node:
         hooks = StoreHooks(EchoMachine, {}, lambda count: iter(()), lambda count: None, FakeRoutes())  # type: ignore[arg-type]
         log_store = MemoryLogStore(disk, schedule_io, lambda: 0.0)
         identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
-        self.store = Store(
-            identity, log_store, self.state, hooks, lambda: 0.5, settings or NodeSettings(leases=leases), 0.0
-        )
+        self.store = Store(identity, log_store, self.state, hooks, lambda: 0.5, settings or NodeSettings(), 0.0)
         self.first = self.step(Connected(CONN_ID, Hello(PeerRole.NODE, b"c" * 16, 1, 1, "n1:1", ())), *frames)
 
     def step(self, *events: Any) -> Any:
@@ -145,10 +143,13 @@ def sent_replies(effects: Any) -> list[Any]:
     return [decode(body) for _, kind, rows in effects.sends if kind == FrameKind.REPLIES for _, body in rows]
 
 
-def become_leader(node: Node) -> Any:
+def become_leader(node: Node, live: tuple[int, ...] = (1,)) -> Any:
     """Make this node the only voter and leader of the group, and return its replica. Node 1 is a follower."""
     replica = node.store.replicas.by_group[GROUP]
     replica.raft.configuration = Configuration(1, 3, (Member(2, 2),))
+    replica.raft.grace_until = 0.0
+    for each in live:
+        node.store.liveness.table.record_grant(each, 1, inf)
     node.store.schedule(replica)
     replica.raft.step(Campaign())
     elected = node.step().record

@@ -89,7 +89,7 @@ def test_entry_is_applied_only_after_local_sync():
 
 
 def test_log_record_is_issued_before_deferred_apply():
-    node = Node(settings=NodeSettings(leases=False, deferred_apply_bytes=0))
+    node = Node(settings=NodeSettings(deferred_apply_bytes=0))
     raft = node.store.replicas.by_group[GROUP].raft
     first = node.append(EntryId(1, 1), Entry(1, EntryKind.COMMAND, b"x"))
     node.step(LogSynced(first.record.sequence))
@@ -178,7 +178,7 @@ def test_probe_of_removed_replica_gets_stepped_down():
 
 
 def test_replica_removed_mid_step_stops_support_requests():
-    node = Node(leases=True)
+    node = Node()
     frame_kinds = [kind for _, kind, _ in node.store.step(1.0, ()).sends]
     assert FrameKind.SUPPORT in frame_kinds, "a node that shares a group is asked for support"
     node.store.schedule(node.store.replicas.by_group[GROUP])
@@ -293,6 +293,7 @@ def test_non_leader_redirects_with_node_and_address():
 
 def test_malformed_frame_closes_connection_without_effect():
     node = Node()
+    node.step()  # This requests support from the leader's node.
     effects = node.step(Frame(7, FrameKind.REQUESTS, ((1, GROUP, 1, encode_read()), (2, GROUP, 1, b"\xff"))))
     assert effects.disconnects == [7]
     assert not effects.sends

@@ -6,12 +6,19 @@ import pytest
 
 from argosy.node.base.config import EXPORT_RETRY_SECONDS
 from argosy.node.base.errors import DiskError
-from argosy.node.protocol.events import Frame, FrameKind, LogSynced, RecoveredLog, SnapshotExported
+from argosy.node.protocol.events import Frame, FrameKind, RecoveredLog, SnapshotExported
 from argosy.node.protocol.replica_state import encode_replica_state
-from argosy.node.raft.messages import Campaign, Configuration, Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
+from argosy.node.raft.messages import Entry, EntryKind, Member, SnapshotOffer, SnapshotSent
 from argosy.node.replica.lifecycle import INITIAL_ENTRY_ID
 from argosy.node.storage.disk.space import DiskSpaceMonitor
-from tests.node.raftstore.store_support import GROUP, TWO_VOTERS, Node, await_snapshot, sent_raft_messages
+from tests.node.raftstore.store_support import (
+    GROUP,
+    TWO_VOTERS,
+    Node,
+    await_snapshot,
+    become_leader,
+    sent_raft_messages,
+)
 
 
 class RecordingRaft:
@@ -35,16 +42,7 @@ class LeaderNode(Node):
 
     def __init__(self) -> None:
         super().__init__()
-        self.replica = self.store.replicas.by_group[GROUP]
-        self.replica.raft.configuration = Configuration(1, 3, (Member(2, 2),))
-        self.store.schedule(self.replica)
-        self.replica.raft.step(Campaign())
-        for _ in range(2):
-            record = self.step().record
-            if record is not None:
-                self.step(LogSynced(record.sequence))
-        assert self.replica.leader_term
-        self.replica.pending().node_by_replica[1] = 1
+        self.replica = become_leader(self)
         self.reports: list[Any] = []
         self.replica.raft = RecordingRaft(self.replica.raft, self.reports)
 

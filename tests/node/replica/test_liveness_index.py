@@ -223,7 +223,7 @@ def test_removing_unindexed_replica_changes_nothing():
 
 
 def test_split_replaces_index_entry_of_uninitialized_replica():
-    node = Node(leases=True)
+    node = Node()
     node.step(Frame(CONN_ID, FrameKind.RAFT, (encode_row(7, 1, 2, Append(4, EntryId(1, 1), (), 1)),)))
     replicas, groups_by_nodes = node.store.replicas, node.store.liveness._groups_by_nodes
     assert 7 in groups_by_nodes[()], "an uninitialized replica has no members"
@@ -277,7 +277,7 @@ def test_quiesced_set_follows_membership_and_term_changes():
 
 
 def test_store_updates_quiesced_set_on_quiesce_and_unquiesce():
-    node = Node(leases=True)
+    node = Node()
     store, replica = node.store, node.store.replicas.by_group[GROUP]
     quiesced_groups = store.liveness.support.quiesced.groups
     replica.raft.fortified_leader = FortifiedLeader(1, 1, 1)

@@ -89,7 +89,7 @@ class MergeNode:
         log_store = MemoryLogStore(self.disk, schedule_io, lambda: 0.0)
         hooks = StoreHooks(SpanMachine, {}, lambda count: iter(()), lambda count: None, FakeRoutes())  # type: ignore[arg-type]
         identity = NodeIdentity(b"c" * 16, 2, 1, "n2:1")
-        self.store = Store(identity, log_store, self.state, hooks, lambda: 0.5, NodeSettings(leases=False), 0.0)
+        self.store = Store(identity, log_store, self.state, hooks, lambda: 0.5, NodeSettings(), 0.0)
         self.log_store = log_store
         self.step(Connected(CONN_ID, Hello(PeerRole.NODE, b"c" * 16, 1, 1, "n1:1", ())))
 

@@ -33,7 +33,7 @@ NO_LEADER = NotLeader(GROUP, 0, "")
 
 
 def test_read_under_lease_is_answered_without_messages():
-    harness = ReplicaHarness(3, support=True).serve(SUPPORT_EPOCH)
+    harness = ReplicaHarness(3).serve(SUPPORT_EPOCH)
     harness.submit(get(1))
     assert harness.replies == {1: "read"}, "the reply does not wait for the end of the step"
     harness.run_until_idle()
@@ -41,7 +41,7 @@ def test_read_under_lease_is_answered_without_messages():
 
 
 def test_lease_is_invalid_at_its_expiry_time():
-    harness = ReplicaHarness(3, support=True).serve(SUPPORT_EPOCH)
+    harness = ReplicaHarness(3).serve(SUPPORT_EPOCH)
     harness.store.now = LEASE_END
     harness.submit(get(1))
     assert harness.request_queues == {1: "queued_reads"}

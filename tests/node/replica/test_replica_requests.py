@@ -125,7 +125,7 @@ def test_leaderless_query_is_rejected_after_timeout():
 
 
 def test_z4_request_unquiesces_the_replica():
-    harness = ReplicaHarness(3, support=True)
+    harness = ReplicaHarness(3)
     harness.raft.support.supporting[13] = SUPPORT_EPOCH
     harness.lose_leadership()
     harness.receive(3, Quiesce(3, 1))
@@ -138,7 +138,7 @@ def test_z4_request_unquiesces_the_replica():
 
 @pytest.mark.parametrize("tokens", [set(), {"something"}])
 def test_quiesced_replica_frees_its_queues_only_if_empty(tokens):
-    harness = ReplicaHarness(3, support=True)
+    harness = ReplicaHarness(3)
     harness.raft.support.supporting[13] = SUPPORT_EPOCH
     harness.lose_leadership()
     harness.replica.pending().running_tokens |= tokens

@@ -104,7 +104,7 @@ def test_more_log_is_retained_for_a_live_follower(
     """
     monkeypatch.setattr(lifecycle, "LOG_RETAINED_BYTES", 100)
     node = Node()
-    replica = become_leader(node)
+    replica = become_leader(node, live=())
     raft = replica.raft
     raft.leader_state.set_configuration(TWO_VOTERS, 1)
     raft.log.extend([Entry(raft.term, 0, b"ten bytes.")] * 100)
@@ -123,7 +123,7 @@ def test_fully_compacted_log_takes_no_retention_budget(monkeypatch: pytest.Monke
     """The range may stay idle from here on, and then its log is never examined again."""
     monkeypatch.setattr(lifecycle, "LOG_RETAINED_BYTES", 5)
     node = Node()
-    raft = become_leader(node).raft
+    raft = become_leader(node, live=()).raft
     raft.leader_state.set_configuration(TWO_VOTERS, 1)
     raft.log.extend([Entry(raft.term, 0, b"ten bytes.")])
     raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
@@ -133,7 +133,7 @@ def test_fully_compacted_log_takes_no_retention_budget(monkeypatch: pytest.Monke
 
 def test_compaction_past_the_durable_rows_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     node = Node()
-    raft = become_leader(node).raft
+    raft = become_leader(node, live=()).raft
     raft.log.extend([Entry(raft.term, 0, b"x")] * 3)
     raft.commit = raft.applied = raft.log.stable = raft.log.submitted = last = raft.log.last_index
     monkeypatch.setattr(lifecycle, "Compact", lambda index: Compact(index + 1))
@@ -144,7 +144,7 @@ def test_compaction_past_the_durable_rows_fails(monkeypatch: pytest.MonkeyPatch)
 def test_small_retained_log_takes_no_retention_budget() -> None:
     """After a node fails, thousands of ranges have a new leader whose first entry the failed node lacks."""
     node = Node()
-    raft = become_leader(node).raft
+    raft = become_leader(node, live=()).raft
     raft.leader_state.set_configuration(TWO_VOTERS, 1)
     before = raft.log.base.index
     for count, is_lagging in ((3, False), (SMALL_LOG_BYTES, True)):
@@ -170,7 +170,7 @@ def test_small_snapshots_pass_large_ones_and_have_their_own_limit() -> None:
 def test_concurrent_snapshots_are_limited_per_node() -> None:
     """A returning node may need a snapshot for every range, and holds each in memory until it is durable."""
     node, export_ids = Node(), []
-    replica = become_leader(node)
+    replica = become_leader(node, live=(1, 3))
     replica.raft.leader_state.set_configuration(TWO_VOTERS, 1)
     progress = replica.raft.leader_state.progress_of(1)
     node.state.export_snapshot = lambda export_id, *span: export_ids.append(export_id)  # type: ignore[method-assign]

@@ -238,10 +238,10 @@ class ReplicaHarness:
     The test plays the other replicas, the disk and the clock.
     """
 
-    def __init__(self, voters: int = 1, support: bool = False, apply_later_bytes: int = 2048) -> None:
+    def __init__(self, voters: int = 1, apply_later_bytes: int = 2048) -> None:
         members = tuple(Member(each, 10 + each) for each in range(1, voters + 1))
         configuration = Configuration(1, voters + 1, members)
-        self.store = FakeStore(NodeSettings(leases=support, deferred_apply_bytes=apply_later_bytes))
+        self.store = FakeStore(NodeSettings(deferred_apply_bytes=apply_later_bytes))
         self.calls = self.store.calls
         self.machine = ScriptedMachine(self.calls)
         hard = HardState(1, 0, 1)

@@ -130,9 +130,6 @@ RETAINED_WHEN_IDLE = {
 }
 """The containers that may be non-empty on an idle node, each with the reason."""
 
-RETAINED_WITHOUT_LEASES = ("ReplicaTimers._deadlines", "ObservedStore.processed")
-"""Further such containers for runs without leases, where no group quiesces and each has a heartbeat timer."""
-
 GROWS_WITH_DATA = (
     "Services.handlers",  # It has an entry for each kind of service request, and never changes.
     "CheckedStateStore._rows",
@@ -167,8 +164,6 @@ def leaked_containers(node: Any) -> dict[str, int]:
     """Return the containers that hold more than they should on an idle node, with their sizes."""
     bounds = dict.fromkeys(RETAINED_WHEN_IDLE, IDLE_SIZE_MAX) | dict.fromkeys(GROWS_WITH_DATA, sys.maxsize)
     bounds["CoroutineRunner._timers"] = node.store.coroutines._sweep_threshold
-    if not node.store.settings.leases:
-        bounds |= dict.fromkeys(RETAINED_WITHOUT_LEASES, IDLE_SIZE_MAX)
     logs = sum(log != RecoveredLog(log.hard_state) for log in node.store.replicas._logs_without_state.values())
     sizes = container_sizes(node) | {"logs without a replica": logs}
     return {name: count for name, count in sizes.items() if count > bounds.get(name, 0)}

@@ -92,8 +92,6 @@ RAFT_PROBES = (
     CoverageProbe("raft: pre-vote lost", "argosy.node.raft.candidate:_tally_votes", _election_lost(True)),
     CoverageProbe("raft: election lost", "argosy.node.raft.candidate:_tally_votes", _election_lost(False)),
     CoverageProbe("raft: leader steps down", "argosy.node.raft.leader:step_down"),
-    # This occurs only in runs without leases.
-    CoverageProbe("raft: leader fails check quorum", "argosy.node.raft.leader_tick:_lost_quorum", _result_is_true),
     CoverageProbe("raft: leader's disk stalls", "argosy.node.raft.leader_tick:_is_disk_stalled", _result_is_true),
     CoverageProbe("raft: leader loses support (Z6)", "argosy.node.raft.leader_tick:_lost_support", _result_is_true),
     CoverageProbe("raft: ReadIndex round without a lease", "argosy.node.raft.leader:start_read_round"),

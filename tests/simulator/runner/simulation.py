@@ -13,7 +13,6 @@ from itertools import count
 from random import Random
 from typing import Any
 
-from argosy.node.base.config import LARGE_QUEUE_BYTES_MAX
 from argosy.node.base.coroutine import Coro, Sleep
 from argosy.node.raftstore.store import Store
 from argosy.ranges.base.config import TXN_ID_BYTES
@@ -23,7 +22,6 @@ from argosy.ranges.placement.scheduler.relays import RelayLimits
 from argosy.testing.checkers.history import Violation
 from argosy.testing.sim.builder import BOOTSTRAP_TIMEOUT_SECONDS, ClusterBuilder
 from argosy.testing.sim.cluster import SimNode
-from argosy.testing.sim.network import JITTERY, LAN
 from argosy.testing.sim.zones import ZoneLayout
 from argosy.txn.client.context import MemoryLimits
 from argosy.txn.client.database import KvDatabase
@@ -106,7 +104,6 @@ class Simulation(ClusterBuilder):
       balances by load, and the seed may also lower the thresholds for splits and merges.
     - With `wild_clocks`, clocks exceed their drift bound, so leases and client histories are not checked.
     - With `files`, nodes use the real log and state stores.
-    - Without `leases`, reads use ReadIndex, leaders use check quorum, and no group quiesces.
     - With `large`, all clients but one commit even a few writes as a large transaction. None leaves that to the seed.
     - With `zones`, nodes and clients get the layout's localities, and whole zones fail too. Half of those runs
       change placement rules.
@@ -127,11 +124,10 @@ class Simulation(ClusterBuilder):
         ranges: int = 0,
         wild_clocks: bool = False,
         files: bool = False,
-        leases: bool = True,
         large: bool | None = None,
         zones: ZoneLayout | None = None,
     ) -> None:
-        super().__init__(seed, nodes, clients, not ranges, wild_clocks, leases, zones)
+        super().__init__(seed, nodes, clients, not ranges, wild_clocks, zones)
         self.seconds, self._wild_clocks, self._large = seconds, wild_clocks, large
         create_workload = WORKLOADS[workload] if isinstance(workload, str) else workload
         self.workload: Workload = create_workload(self.workload_rng, lambda: self.world.now)
@@ -169,12 +165,7 @@ class Simulation(ClusterBuilder):
         return self
 
     def _run(self) -> None:
-        rate = self.workload.large_bytes_per_second
-        if rate and not self.settings.leases:
-            # Plain Raft keeps a leader only if messages arrive within the election timeout (paper 5.6). Nodes always
-            # use leases, whose renewals overtake large messages.
-            rate = max(rate, LARGE_QUEUE_BYTES_MAX / self.settings.election_seconds_min)
-        self.world.network.large_bytes_per_second = rate
+        self.world.network.large_bytes_per_second = self.workload.large_bytes_per_second
         self.workload.disks_may_fill = any(each.name == "full disk" for each in self.nemesis.faults)
         self.workload.clocks_are_bounded = not self._wild_clocks
         self._precondition_checker = None if self._wild_clocks else PreconditionChecker(self.cluster)
@@ -284,9 +275,6 @@ class Simulation(ClusterBuilder):
 
     def _check_convergence(self, watch_checker: WatchReplyChecker) -> None:
         """Collect all garbage, let the cluster become idle, and check its final state and all recorded replies."""
-        # Without leases, each long latency spike causes an election, and the scheduler then moves leaders.
-        if not self.settings.leases and self.world.network.link_model is JITTERY:
-            self.world.network.link_model = LAN
         if self._has_rules:
             check_rules_met(self.cluster)
             check_rest(self.cluster)

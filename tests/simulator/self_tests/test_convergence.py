@@ -1,7 +1,6 @@
 """Tests that the convergence checks and the queue bounds detect each kind of violation."""
 
 import sys
-from dataclasses import replace
 from importlib import import_module
 from itertools import chain
 
@@ -25,7 +24,6 @@ from tests.simulator.invariants.queue_bounds import (
     NODE_BOUNDS,
     REPLICA_BOUNDS,
     RETAINED_WHEN_IDLE,
-    RETAINED_WITHOUT_LEASES,
     _attribute_names,
     _attributes,
     _components,
@@ -122,9 +120,7 @@ def test_attribute_discovery_misses_no_container(simulation):
         assert containers <= {name for name, _ in _attributes(component)}
 
 
-@pytest.mark.parametrize(
-    "key", sorted({*NODE_BOUNDS, *REPLICA_BOUNDS, *RETAINED_WHEN_IDLE, *RETAINED_WITHOUT_LEASES, *GROWS_WITH_DATA})
-)
+@pytest.mark.parametrize("key", sorted({*NODE_BOUNDS, *REPLICA_BOUNDS, *RETAINED_WHEN_IDLE, *GROWS_WITH_DATA}))
 def test_queue_bound_key_names_an_existing_attribute(key):
     """A bound whose class or attribute has been renamed matches no container, and would never be checked."""
     class_name, attribute = key.split(".")
@@ -143,13 +139,9 @@ def test_queued_item_on_an_idle_node_is_detected(simulation, node):
     node.store._inbox.clear()
 
 
-@pytest.mark.parametrize(
-    ("leases", "count", "leaked"), [(True, 1, True), (False, IDLE_SIZE_MAX, False), (False, IDLE_SIZE_MAX + 1, True)]
-)
-def test_idle_node_keeps_heartbeat_timers_only_without_leases(node, monkeypatch, leases, count, leaked):
-    monkeypatch.setattr(node.store, "settings", replace(node.store.settings, leases=leases))
-    monkeypatch.setattr(node.store.timers, "_deadlines", [(0.0, 1)] * count)
-    assert ("ReplicaTimers._deadlines" in leaked_containers(node)) == leaked
+def test_heartbeat_timer_of_an_idle_node_counts_as_leaked(node, monkeypatch):
+    monkeypatch.setattr(node.store.timers, "_deadlines", [(0.0, 1)])
+    assert "ReplicaTimers._deadlines" in leaked_containers(node)
 
 
 def test_briefly_busy_queue_counts_as_drained(simulation, node):

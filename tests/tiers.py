@@ -13,14 +13,37 @@ TESTS = Path(__file__).parent
 QUICK_FOLDERS = (
     *("node", "ranges", "txn", "argosy/api", "argosy/gateway"),
     *("sql/base", "sql/functions", "sql/integrity", "sql/planner", "sql/pushdown", "sql/session", "sql/watch"),
-    *("sql/postgres/locks", "sql/postgres/values"),
 )
+# Most of their tests start a writer process.
+SLOW_FOLDERS = ("node/storage/disk", "node/storage/integrity", "node/storage/state")
 LINUX_PATHS = (
     *("bench/", "perf/", "live/test_bench", "live/postgres/test_bench", "live/test_cpu_cap", "stress/"),
     *("live/test_full_disk", "node/storage/test_full_disk", "live/test_gateway_processes"),
 )
-# The test files that may have no case in the quick or the extended tier, each with its reason.
-OUTSIDE_CI = {}
+# The test files that have no case in the quick or the extended tier, each with a file that tests its feature there.
+OUTSIDE_CI = {
+    "live/etcd/test_differential.py": "txn/etcd/test_against_reference.py",
+    "live/etcd/test_histories.py": "txn/etcd/test_concurrency.py",
+    "live/test_backup.py": "argosy/backup/test_backup.py",
+    "live/test_checked_workloads.py": "simulator/test_seeds.py",  # `make ci-compiled` also runs this one.
+    "live/test_corruption.py": "simulator/storage/test_corruption.py",
+    "live/test_decommission.py": "argosy/cli/test_decommission.py",
+    "live/test_event_logging.py": "simulator/replication/test_event_logging.py",
+    "live/test_gateway_processes.py": "argosy/gateway/test_watchdog.py",
+    "live/test_gets_without_driver.py": "simulator/test_gets.py",
+    "live/test_large_values.py": "argosy/api/coordination/test_watch.py",
+    "live/test_lost_disk.py": "simulator/faults/test_node_faults.py",
+    "live/test_order_service.py": "examples/test_order_service.py",
+    "live/test_placement.py": "simulator/replication/test_pinned_data.py",
+    "live/test_recover.py": "argosy/cli/test_recover.py",
+    "live/test_recovery_advice.py": "simulator/replication/test_lost_ranges.py",
+    "live/test_relays.py": "simulator/faults/test_relays.py",
+    "live/test_tutorial.py": "live/test_guide.py",
+    "live/test_undo.py": "argosy/backup/test_copies.py",
+    "simulator/storage/test_many_spans.py": "explore/test_explore.py",
+    "simulator/test_counts.py": "txn/evaluation/test_skipped_spans.py",
+    "system/test_system.py": "sql/storage/test_clearing.py",
+}
 FILES_IN_CI = pytest.StashKey[set[Path]]()  # set only if all tests have been collected
 
 
@@ -30,7 +53,10 @@ def needs_linux(item):
 
 
 def tier_of_folder(path):
-    return "quick" if path.as_posix().startswith(tuple(f"{TESTS}/{each}/" for each in QUICK_FOLDERS)) else "extended"
+    def is_in(folders):
+        return path.as_posix().startswith(tuple(f"{TESTS}/{each}/" for each in folders))
+
+    return "quick" if is_in(QUICK_FOLDERS) and not is_in(SLOW_FOLDERS) else "extended"
 
 
 def tier_of(item):

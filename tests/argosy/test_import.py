@@ -44,6 +44,7 @@ def test_public_names_are_listed_before_they_are_loaded():
     assert run_python("-c", code, path=str(ROOT)).stdout == "True False\n"
 
 
+@pytest.mark.long
 def test_working_directory_does_not_shadow_the_bench(tmp_path):
     for name in ("bench.py", "node.py"):
         (tmp_path / name).write_text("print('user module')")
@@ -67,6 +68,7 @@ def test_optimized_copy_without_source_files_is_refused(tmp_path):
     assert "removed the checks that guard stored data" in result.stderr.splitlines()[-1]
 
 
+@pytest.mark.long
 def test_pytest_rewrites_the_tests_of_a_program_but_not_argosy(tmp_path):
     (tmp_path / "conftest.py").write_text("import pytest; pytest.register_assert_rewrite('argosy.node')")
     (tmp_path / "test_program.py").write_text(
@@ -86,6 +88,7 @@ def test_import_does_not_load_heavy_dependencies():
     assert run_python("-c", code, path=str(ROOT)).stdout == "[]\n"
 
 
+@pytest.mark.long
 def test_node_and_dbapi_do_not_import_the_libraries_of_gateways(tmp_path):
     libraries = ("google.protobuf", "h11", "hpack", "hypercorn", "prometheus_client")
     code = f"""import argosy.cli.start, argosy.cli.dev, sys

@@ -94,7 +94,7 @@ def test_seed_option_overrides_the_marker(path):
     assert line.startswith("seed 43;")
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_plugin_imports_the_simulator_only_when_used(path):
     (path / "test_it.py").write_text(
         "import sys\ndef test_it():\n    assert 'argosy.testing' not in sys.modules\n", encoding="utf-8"

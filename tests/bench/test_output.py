@@ -111,6 +111,7 @@ def test_duration_is_announced_first_and_remains_in_the_progress(monkeypatch):
     assert second.endswith("starting (about 4 min left)")
 
 
+@pytest.mark.long
 def test_json_of_one_benchmark_gives_a_report_with_the_same_plot(monkeypatch, tmp_path):
     output = run_scaling(monkeypatch, "--json", "--plot", tmp_path / "curve.png", is_terminal=True).stdout
     about, *rows = map(json.loads, output.splitlines())

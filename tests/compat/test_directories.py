@@ -26,7 +26,7 @@ from tests.compat import (
 )
 from tests.compat.cluster import NODES, Cluster
 
-every_format = pytest.mark.parametrize("version", archives.recorded_formats())
+every_format = pytest.mark.parametrize("version", archives.recorded_formats()[::-1])  # A sample has the newest.
 every_ending = pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.long), "killed"])
 
 
@@ -35,7 +35,7 @@ def test_every_format_since_the_first_release_has_archives() -> None:
     assert archives.recorded_formats() == list(range(5, FORMAT_VERSION + 1)), advice
 
 
-@pytest.mark.quick
+@pytest.mark.sampled(every=3)
 @every_format
 @every_ending
 def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
@@ -77,10 +77,7 @@ def test_embedded_directory(tmp_path: Path, version: int, ending: str) -> None:
 
 @pytest.mark.parametrize(  # Clusters are slow to check, and the embedded directories cover each format.
     "version",
-    [
-        pytest.param(each, marks=[pytest.mark.long] * (5 < each < FORMAT_VERSION))
-        for each in archives.recorded_formats()
-    ],
+    [pytest.param(each, marks=[pytest.mark.long] * (each < FORMAT_VERSION)) for each in archives.recorded_formats()],
 )
 @every_ending
 def test_cluster_directories(tmp_path: Path, version: int, ending: str) -> None:

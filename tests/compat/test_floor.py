@@ -43,7 +43,7 @@ def record(held_format) -> None:
         archives.pack(cluster.folder, archives.archive_path(held_format, "cluster-held"))
 
 
-@pytest.mark.extended
+@pytest.mark.sampled(every=2, first=1)
 @pytest.mark.parametrize("held_format", HELD_VERSIONS)
 def test_a_majority_of_a_held_and_crashed_cluster_serves_at_the_floor(tmp_path, held_format):
     expected = {b"zz/%c/%03d" % (side, number): b"1" for side in b"az" for number in range(ROUNDS)}

@@ -39,6 +39,7 @@ def tables(target):
         return [connection.execute(query).fetchall() for query in QUERIES]
 
 
+@pytest.mark.long
 def test_a_backup_under_transfers_survives_a_killed_node(tmp_path):
     stop, commits, killed = threading.Event(), [], []
     with ProcessCluster(str(tmp_path)) as cluster:

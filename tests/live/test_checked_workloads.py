@@ -7,7 +7,7 @@ from tests.perf.check import CheckParams, run
 OPERATIONS = 150
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("workload", ["lists", "bank", "sql"])
 def test_workload_passes_its_checks_despite_node_kill(workload):
     row = run(CheckParams(workload, clients=4, operations=OPERATIONS, kill=True))

@@ -25,6 +25,7 @@ def leader_slot(cluster: ProcessCluster) -> int:
     return cluster.slot_of(cluster.request(ListRanges(USER_SPACE, 1)).ranges[0].leader)
 
 
+@pytest.mark.long
 def test_acknowledged_writes_survive_leader_kill(cluster):
     writers = [Writer(cluster.address(), b"writer-%d" % number) for number in range(WRITERS)]
     for each in writers:
@@ -101,6 +102,7 @@ def test_cluster_reforms_after_all_addresses_change(cluster):
         assert db["moved"] == b"not yet"
 
 
+@pytest.mark.long
 def test_nearest_replica_serves_reads_and_snapshots(cluster):
     other = next(slot for slot in (1, 2, 3) if slot != leader_slot(cluster))
     with argosy.connect(cluster.addresses[other - 1], reads="nearest") as db:

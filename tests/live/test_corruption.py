@@ -37,6 +37,7 @@ def await_replacement(cluster: ProcessCluster, node: int, before: int) -> None:
     wait_for("a clean check", lambda: cli(cluster, "check").exit_code == 0)
 
 
+@pytest.mark.long
 def test_corrupt_and_diverged_replicas_are_replaced(tmp_path):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(3)

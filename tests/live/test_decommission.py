@@ -48,6 +48,7 @@ def test_drained_node_can_stop_and_rejoin(cluster):
     cluster.wait_healthy(4)
 
 
+@pytest.mark.long
 def test_decommission_removes_node_without_data_loss(cluster):
     slot = cluster.slot_of(1)
     plan = json.loads(run(cluster, "decommission", "1", "--plan", "--json"))

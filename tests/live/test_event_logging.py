@@ -2,9 +2,12 @@
 
 import json
 
+import pytest
+
 from argosy.bench.harness.cluster import START_SECONDS_MAX, ProcessCluster, wait_for
 
 
+@pytest.mark.long
 def test_events_are_logged_as_text_and_json(tmp_path):
     with ProcessCluster(str(tmp_path)) as cluster:
         path = cluster.directory / "n1.log"

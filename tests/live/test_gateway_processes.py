@@ -58,6 +58,7 @@ class Node(Cluster):
             return connection.execute("SELECT 7").fetchone()[0]
 
 
+@pytest.mark.long
 def test_failing_gateway_is_reported_and_replaced_while_the_other_serves():
     with Node() as node:
         node.start(1)

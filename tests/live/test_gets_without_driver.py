@@ -70,7 +70,7 @@ def get_with_new_clients(cluster, tls_dir, keys, seconds):
         time.sleep(PAUSE_SECONDS)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("transport", ["tcp", "tls"])
 def test_gets_continue_and_writes_resume(tmp_path, pytestconfig, transport):
     with ProcessCluster(str(tmp_path)) as cluster:

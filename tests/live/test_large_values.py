@@ -12,6 +12,7 @@ from tests.live.postgres.server import running_server
 FIRST, SECOND = (Random(seed).randbytes(VALUE_BYTES_MAX) for seed in (1, 2))
 
 
+@pytest.mark.long
 def test_largest_values_are_replicated_watched_and_restored(tmp_path):
     with ProcessCluster(str(tmp_path)) as cluster:
         cluster.start(3)

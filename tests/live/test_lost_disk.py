@@ -18,6 +18,7 @@ def cluster(tmp_path):
         yield cluster
 
 
+@pytest.mark.long
 def test_first_node_with_lost_disk_is_refused_then_replaced(cluster):
     with argosy.connect(cluster.address()) as db:
         db["key"] = b"value"

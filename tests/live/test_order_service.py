@@ -60,6 +60,7 @@ def shipments(dsn, **options):
         return [order_id for (order_id,) in connection.execute("SELECT order_id FROM shipments ORDER BY order_id")]
 
 
+@pytest.mark.long
 def test_embedded(tmp_path):
     with serve(tmp_path, ORDERS_DATA=str(tmp_path / "data")) as client:
         place_and_follow(client)

@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from threading import Event
 
+import pytest
 from click.testing import CliRunner
 
 import argosy
@@ -51,6 +52,7 @@ def check_data(cluster, addresses, acknowledged):
         assert {number for (number,) in sql.execute("SELECT id FROM orders")} >= acknowledged
 
 
+@pytest.mark.long
 def test_pinned_prefix_and_database_survive_a_kill():
     stop, acknowledged = Event(), []
     with ProcessCluster() as cluster, ThreadPoolExecutor(1) as thread:

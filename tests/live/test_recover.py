@@ -50,6 +50,7 @@ def status(cluster: ProcessCluster) -> ClusterStatusResponse:
     return response
 
 
+@pytest.mark.long
 def test_one_survivor_of_three_recovers(cluster, tmp_path):
     with argosy.connect(cluster.address()) as db:
         db.batch(ROWS.items())

@@ -89,6 +89,7 @@ def test_the_advice_of_give_up_brings_back_tables_mappings_and_keys(cluster, bac
     assert "only copy" in log and "delete" not in log
 
 
+@pytest.mark.long
 def test_the_advice_of_offline_recovery_resumes_the_schedule_and_no_old_backup_holds_garbage(
     cluster, backups, tmp_path
 ):

@@ -5,6 +5,8 @@ import signal
 from itertools import count
 from pathlib import Path
 
+import pytest
+
 import argosy
 from argosy.bench.harness.cluster import ProcessCluster, wait_for
 from tests.live.tls_support import cert
@@ -17,6 +19,7 @@ class TlsCluster(ProcessCluster):
         return super()._spawn(slot, [*extra_args, "--tls-dir", self.tls_dir])
 
 
+@pytest.mark.long
 def test_reads_see_earlier_writes_while_relays_freeze_and_die(tmp_path, monkeypatch):
     relays = tmp_path / "relays"
     relays.mkdir()

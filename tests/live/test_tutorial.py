@@ -9,6 +9,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
+
 from argosy.bench.harness.cluster import wait_for
 from argosy.bench.harness.launcher import WAIT_SECONDS_MAX
 from argosy.bench.harness.processes import free_ports
@@ -53,6 +55,7 @@ def repeat_until_shown(bash, commands, shown):
         print(outputs[-1])
 
 
+@pytest.mark.long
 def test_tutorial(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     # One split and one move are enough, and the pause is for the reader.

@@ -40,7 +40,7 @@ def restore_as_of_now(number):
     return run(line, datetime.now(UTC)).stdout
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_the_guide_recovers_a_table(tmp_path, monkeypatch, pytestconfig, nodes):
     rows = 100 if nodes == 1 else pytestconfig.getoption("--undo-rows")

@@ -207,6 +207,7 @@ with argosy.open(sys.argv[1]) as old, argosy.open(sys.argv[2]) as fresh:
             argosy.open(tmp_path / name).__enter__()
 
 
+@pytest.mark.long
 def test_node_stops_at_a_log_entry_of_the_next_release_and_that_release_continues(tmp_path, new):
     """The gate normally prevents this, so the program opens it by force, and dies with the entry only in the log."""
     program = """

@@ -27,6 +27,7 @@ def run_with_short_spans(seed):
         return Simulation(seed, CountWorkload, 20.0).run()
 
 
+@pytest.mark.long
 def test_counts_agree_with_scans_under_faults():
     totals = Counter()
     for seed in SEEDS:

@@ -155,6 +155,7 @@ def test_earlier_gets_and_those_of_other_keys_abort_no_transaction(cluster):
     assert db.get("m5 report") == b"written"
 
 
+@pytest.mark.long
 def test_gets_alone_take_no_timestamps(cluster):
     db = cluster.database
     before = db.put("a", "value")
@@ -163,6 +164,7 @@ def test_gets_alone_take_no_timestamps(cluster):
     assert (db.put("a", "value") - before) // TIMESTAMP_STEP <= 5  # The put and the background tasks take a few.
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("write_set", "expected"), [([b"a"], b"new"), ([b"a", b"never written"], None)])
 def test_new_leader_resolves_an_intent_for_a_get_without_the_placement_driver(cluster, write_set, expected):
     db, keys = cluster.database, tuple(USER_SPACE + each for each in write_set)

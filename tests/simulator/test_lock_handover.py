@@ -57,6 +57,7 @@ async def overwrite(db, key, written):
             written.add(key)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("keys", "is_locked_first"), [("az", True), ("a", False)])
 @pytest.mark.parametrize("seed", [1, 2, *[pytest.param(each, marks=pytest.mark.long) for each in range(3, 40)]])
 def test_orderly_moves_and_stops_lose_no_lock(seed, keys, is_locked_first):

@@ -179,7 +179,7 @@ def test_a_table_lock_has_one_deadline():
     assert table.connections.send("c", "BEGIN; SET lock_timeout = '1s'; LOCK s", 1.1) == "55P03"
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_locks_take_few_rounds_on_many_ranges():
     table = ShardedTable(0, ranges=20)
 
@@ -246,6 +246,7 @@ SCENARIOS = {
 }
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("ranges", [1, 6])
 def test_workers_that_wait_for_the_first_row_take_turns(ranges):
     table = ShardedTable(0, ranges)

@@ -29,7 +29,7 @@ class HealthyWorkload(RowLockWorkload):
             yield from super()._alter(session)
 
 
-@pytest.mark.sampled(every=12)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(12))
 def test_no_transaction_fails_to_serialize(seed, calm_network, monkeypatch):
     monkeypatch.setattr(simulation, "generate_schedule", lambda *given: generate_schedule(*given, BALANCING))
@@ -50,7 +50,7 @@ def test_the_rules_hold_with_little_room_for_locks(large, monkeypatch):
     assert set(answers) == {False, True}
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(4))
 def test_the_rules_hold_with_barriers(seed, monkeypatch):
     monkeypatch.setattr(RowLockWorkload, "serializable_probability", 0.5)

@@ -143,6 +143,7 @@ def test_autocommit_add_keeps_its_bounds(options):
         assert (error.value.value, db["a"], db.ttl("a") < 100) == (2, b"2", bool(options))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("buffers_sums", [False, True])
 @pytest.mark.parametrize("has_lease", [False, True])
 @pytest.mark.parametrize("keys", ["ab", "abx"])
@@ -277,6 +278,7 @@ def test_add_of_another_task_while_the_commit_reads_the_sums_is_committed():
     argosy.testing.run(main, nodes=1, seed=1, library="asyncio", network="random")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["add", "put", "run"])
 def test_adds_across_ranges_do_not_starve_other_writes_of_their_key(calm_network, kind):
     async def main(cluster):
@@ -365,6 +367,7 @@ def outcome(db, add, initial, program):
     return results, list(db.scan())
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("buffers_sums", [False, True])
 def test_adds_equal_a_read_and_a_write(buffers_sums):
     with two_ranges(buffers_sums) as cluster:

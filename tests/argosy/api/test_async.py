@@ -24,6 +24,7 @@ async def test_put_get_and_delete(db):
     assert await db.get("fruit") is None
 
 
+@pytest.mark.sampled(every=3)
 @on_each_loop
 async def test_batch_scan_and_get_many(db):
     rows = [(b"%05d" % number, b"x" * 300) for number in range(6000)]

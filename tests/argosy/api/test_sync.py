@@ -329,6 +329,7 @@ def test_database_is_usable_after_ctrl_c(db):
     db["a"] = b"1"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "call", [lambda deeper: deeper(), lambda deeper: max([0, 1], key=lambda _: deeper())], ids=["direct", "through C"]
 )

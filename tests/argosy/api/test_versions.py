@@ -91,6 +91,7 @@ def test_delete_range(db, monkeypatch):
     assert list(db.scan()) == [(b"a", b"")]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("written", ["", "b", "y", "by"])
 @pytest.mark.parametrize("changed", [False, True])
 def test_fresh_commit_fails_exactly_if_a_read_has_changed(db, written, changed):
@@ -141,6 +142,7 @@ WRITES = {
 }
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.extended
 @pytest.mark.parametrize("write", WRITES)
 @pytest.mark.parametrize("applied", [True, False])

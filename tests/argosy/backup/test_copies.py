@@ -307,6 +307,7 @@ def test_bad_arguments_are_explained(db, pg):
         db.restore_copy(table="t", to="u", at=timedelta.max)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("has_defaults", [False, True])
 def test_a_postgres_transaction_reads_the_past_with_its_schema(db, pg, has_defaults):
     client = PostgresClient(pg.engine, pg.wait, LoginSettings(has_defaults))

@@ -23,6 +23,7 @@ def backups(tmp_path):
     return shutil.copytree(FIXTURE.with_name("backup3"), tmp_path / "backups")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("has_access_control", [False, True])
 def test_a_chain_hides_its_rows_and_users_and_restores_them(tmp_path, has_access_control):
     (tmp_path / "passphrase").write_text(PASSPHRASE + "\n")

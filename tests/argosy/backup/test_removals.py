@@ -55,6 +55,7 @@ def test_each_listed_command_restores_the_rows(tmp_path):
             assert shop(f"TABLE {each}") == [(1, 2)]
 
 
+@pytest.mark.long
 def test_no_two_listed_commands_have_the_same_target(tmp_path):
     data = tmp_path / "data"
     with argosy.open(data) as db, connect(db, "argosy") as pg:

@@ -37,6 +37,7 @@ def test_only_writing_commands_create_a_database(tmp_path, words):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.long
 def test_concurrent_commands_create_and_share_a_directory(tmp_path):
     data = ("--data", str(tmp_path / "new"))
     writers = [subprocess.Popen([sys.executable, "-m", "argosy", "put", key, "v", *data]) for key in "abc"]

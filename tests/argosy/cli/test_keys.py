@@ -88,6 +88,7 @@ def test_hexadecimal_and_text_arguments(db):
     assert dict(db.scan()) == {b"\x00\xff": b"\xde\xad", b"0x00ff": b"-", b"0xf": b"0xyz", b"-k": b"-5"}
 
 
+@pytest.mark.long
 def test_listed_keys_and_values_are_valid_arguments(db):
     db.batch((each, each) for each in AWKWARD)
     rows = [line.split("\t") for line in run("scan").stdout.splitlines()]

@@ -180,7 +180,7 @@ def inject_power_loss(monkeypatch: pytest.MonkeyPatch, owner: type, name: str, a
     monkeypatch.setattr(owner, name, call_then_lose_power if after else lose_power)
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=10)
 @pytest.mark.parametrize("step", CRASH_POINTS)
 def test_interrupted_recovery_can_be_resumed(data: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
     file, before = plan(data), logs_of(data)
@@ -202,6 +202,7 @@ def test_interrupted_recovery_can_be_resumed(data: Path, monkeypatch: pytest.Mon
     assert rows_of(data) == ROWS
 
 
+@pytest.mark.long
 def test_interrupted_recovery_rejects_a_different_plan(data: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     first, second = plan(data), plan(data, "second.json")
     with monkeypatch.context() as patch:

@@ -50,6 +50,7 @@ def test_one_node_takes_each_backup_and_old_chains_expire_whole(site):
     assert site.backups() == [(7, True), (8, False), (9, False), (10, True), (11, False)]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("error", [1_000 * HOUR, -1_000 * HOUR])
 def test_a_wrong_clock_stops_neither_the_schedule_nor_retention_and_expires_nothing(site, error):
     node = site.scheduler(retain=8 * HOUR)

@@ -111,6 +111,7 @@ def test_a_close_keeps_history_permissions_ballast_and_linked_stores(bloated, tm
         assert (past["key"], db["key"]) == (b"old", b"new")
 
 
+@pytest.mark.long
 def test_a_kill_at_any_step_of_a_close_loses_nothing(bloated, tmp_path, monkeypatch):
     copies = []
 
@@ -163,6 +164,7 @@ def test_an_open_makes_the_renames_of_a_killed_close_durable(bloated, monkeypatc
         assert {(bloated / name).stat().st_ino for name in ("state", "journal")} <= synced
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("backend", ["asyncio", "trio"])
 @pytest.mark.parametrize("cancelled", ["never", "before", "during"])
 def test_other_tasks_run_during_a_shrinking_close(bloated, monkeypatch, backend, cancelled):
@@ -243,6 +245,7 @@ def test_an_old_directory_gets_compressed_rows(tmp_path):
     assert b"needle" * 200 not in (tmp_path / FILES[0]).read_bytes()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("others", "overwrites", "warnings"), [(5, 80, 1), (40, 80, 0), (0, 20, 0)])
 def test_one_warning_names_the_range_with_much_history(tmp_path, monkeypatch, caplog, others, overwrites, warnings):
     monkeypatch.setattr(history, "WARNED_BYTES_MIN", 4 * MIB)

@@ -25,6 +25,7 @@ def kill_if_running(child):
     return running
 
 
+@pytest.mark.sampled(every=2)
 @with_each_fork
 def test_forked_child_does_not_keep_the_listening_port(tmp_path, fork):
     with argosy.open(tmp_path, listen="127.0.0.1:0") as db:
@@ -103,6 +104,7 @@ def test_inherited_client_reconnects_but_its_transactions_fail(tmp_path, shared,
         db.close()
 
 
+@pytest.mark.long
 def test_child_forked_from_a_busy_owner_can_open_the_stores_again(tmp_path):
     def write():
         while not stop.is_set():

@@ -114,6 +114,7 @@ def test_certificate_from_another_ca_fails_immediately(tmp_path, no_retry):
         enter(argosy.open(tmp_path / "new", listen=ANY_PORT, join=address_of(first), tls_dir=tmp_path / "ours"), "sync")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("theirs", "ours", "hint"), [("tls", None, "uses TLS, set --tls-dir"), (None, "tls", "does not use TLS, omit")]
 )

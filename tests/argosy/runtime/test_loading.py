@@ -76,6 +76,7 @@ print(*[name for name, tag in vars(Tag).items() if name.isupper() and tag not in
     assert run(code) == ["LOG_REWRITE", "DATA_DIR_CHANGE", *recovery_files.split()]
 
 
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("feature", FIRST_USES)
 def test_first_use_imports_nothing_under_the_lock(run, tmp_path, feature):
     connection = dbapi.connect(tmp_path / "data", dialect="postgres", autocommit=True)
@@ -85,6 +86,7 @@ def test_first_use_imports_nothing_under_the_lock(run, tmp_path, feature):
     assert run(f"{FIRST_USES[feature]}\nprint('done')")[-1] == "done"
 
 
+@pytest.mark.long
 def test_database_answers_although_the_import_lock_has_leaked(run):
     code = """
 import _imp, faulthandler
@@ -118,6 +120,7 @@ os._exit(sys.stdout.flush() or 0)"""
         assert list(db.scan()) == [(b"key", b"value"), (b"late", b"")]
 
 
+@pytest.mark.long
 def test_module_that_a_patch_has_dropped_is_not_loaded_twice(run):
     code = """
 from unittest import mock
@@ -151,6 +154,7 @@ except ImportError as error:
     assert re.search(expected, " ".join(run(code)))
 
 
+@pytest.mark.long
 def test_fork_waits_for_an_import_in_another_thread(run, tmp_path):
     (tmp_path / "slow.py").write_text(
         "import __main__ as main\nmain.began.set()\nmain.forks.wait()\nis_complete = True"
@@ -183,6 +187,7 @@ except errors.Malformed as error:
     assert re.fullmatch(r"TransferLeader\(.*\ncannot load .* restart this program\n", run_python("-c", code).stdout)
 
 
+@pytest.mark.long
 def test_node_is_loaded_although_all_imports_are_lazy(tmp_path):
     code = """
 import os, sys, argosy
@@ -196,6 +201,7 @@ os._exit(0)"""
         assert run_python("-X", "lazy_imports=all", "-c", code, str(tmp_path)).stdout == f"{count} all\n"
 
 
+@pytest.mark.long
 def test_finalizer_at_exit_can_name_the_exceptions(run):
     code = """
 from argosy import dbapi
@@ -209,6 +215,7 @@ owner = Owner()"""
     assert run(code) == ["NodeError", "Aborted", "DataError"]
 
 
+@pytest.mark.long
 def test_client_that_turns_to_sql_survives_an_upgrade(tmp_path):
     code = """
 import sys, argosy

@@ -117,6 +117,7 @@ def test_rename_damages_nothing_without_proc(data, swap, monkeypatch):
     assert keys_in(old) == b"ab"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("writes", [False, True])
 @pytest.mark.parametrize("options", [{}, {"shared": True}, {"listen": "127.0.0.1:0"}], ids=str)
 def test_deleted_directory_refuses_writes_and_closes(data, options, writes):

@@ -81,7 +81,7 @@ def test_commands(unchanged, tmp_path):
         assert result.exit_code == 0 and shown in result.output.lower(), result.output
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 def test_readers_share_the_directory_and_exclude_writers(written):
     with argosy.open(written, read_only=True):
         command = [sys.executable, "-m", "argosy", "get", "a", "--data", written, "--read-only"]
@@ -118,6 +118,7 @@ def test_only_a_writer_merges_idle_ranges(written, read_only):
         assert db.runner.run(has_candidates_after_a_day()) != read_only
 
 
+@pytest.mark.sampled(every=2)
 def test_later_writes_follow_the_timestamps_of_a_reader(written, tmp_path):
     with argosy.open(written, read_only=True) as db:
         for _ in range(100):

@@ -106,6 +106,7 @@ def test_a_restore_keeps_the_period_that_its_target_was_given(tmp_path):
     assert argosy.compact(tmp_path / "new").retention_seconds == 7 * DAY
 
 
+@pytest.mark.long
 def test_compact_applies_a_period_that_was_stored_just_before_a_crash(tmp_path):
     argosy.open(tmp_path, retention_seconds=HOUR).close()
     program = f"import argosy, os\nwith argosy.open({str(tmp_path)!r}, retention_seconds={DAY}): os._exit(0)"

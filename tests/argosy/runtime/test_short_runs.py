@@ -77,7 +77,7 @@ def replace_table(db):
         connection.executemany("INSERT INTO pages VALUES (?, ?)", [(n, os.urandom(VALUE_BYTES)) for n in range(ROWS)])
 
 
-@pytest.mark.sampled(every=6)
+@pytest.mark.long
 @pytest.mark.parametrize("runs", [30, pytest.param(1_000, marks=pytest.mark.longest)])
 @pytest.mark.parametrize("killed", [False, True])
 @pytest.mark.parametrize("work", [rewrite_keys, add_expiring_keys, replace_table])
@@ -313,6 +313,7 @@ def test_a_range_of_ended_keys_is_split_when_its_history_grows(next_run, monkeyp
         assert db.runner.run(db.router.call(USER_SPACE, FindSizeSplitKey(), 60.0)).reply.key
 
 
+@pytest.mark.long
 def test_an_open_after_a_kill_removes_few_ended_keys(next_run, monkeypatch):
     monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)
     monkeypatch.setattr(collector, "ENDED_ROWS_AT_OPEN", 10)
@@ -415,6 +416,7 @@ def test_ctrl_c_ends_an_open_that_waits_for_a_cleanup(next_run, monkeypatch):
         assert db.count() == 0
 
 
+@pytest.mark.long
 def test_the_work_of_an_open_does_not_grow_with_the_expired_keys(next_run):
     def open_and_get():
         with next_run(700, read_only=True) as db:
@@ -428,6 +430,7 @@ def test_the_work_of_an_open_does_not_grow_with_the_expired_keys(next_run):
     assert work[1] < work[0] + 10 * (5_000 - 1_100)
 
 
+@pytest.mark.long
 def test_the_work_of_an_open_does_not_grow_with_the_distant_leases(next_run):
     def open_and_get():
         with next_run(0, read_only=True) as db:
@@ -468,6 +471,7 @@ def test_a_lease_that_has_lost_time_hides_no_later_date_from_an_open(next_run, m
         assert list(db.scan()) == [(b"30", b"")]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("clock_error", [-100 * HOUR, 0, 100 * HOUR, 1e10])
 def test_a_wrong_date_hides_no_lease_from_an_open(next_run, monkeypatch, clock_error):
     for hours, error in (10, 0), (5, clock_error), (50, clock_error), (60, 0):
@@ -489,6 +493,7 @@ def test_deleting_expired_keys_costs_no_more_than_writing_them():
     assert deleting <= writing
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("inline_bytes", [1 << 30, 700_000])
 def test_a_writer_process_starts_only_for_much_work(next_run, monkeypatch, inline_bytes):
     starts, start = [], WriterClient._start

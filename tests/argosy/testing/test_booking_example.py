@@ -69,11 +69,13 @@ async def sale(c: argosy.testing.AsyncSimulatedCluster, book: Book) -> list[str]
     return [seat for seat in SEATS if not confirmed[seat] <= {owners[seat]}]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", range(5))
 def test_no_seat_is_sold_twice(seed: int) -> None:
     assert argosy.testing.run(lambda c: sale(c, book), seed=seed, network="random") == []
 
 
+@pytest.mark.long
 def test_careless_booking_is_caught_and_its_seed_replays_it() -> None:
     def sold_twice(seed: int) -> list[str]:
         return argosy.testing.run(lambda c: sale(c, book_carelessly), seed=seed, network="random")

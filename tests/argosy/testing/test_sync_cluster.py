@@ -265,6 +265,7 @@ CALLS_AFTER_CLOSE = {
 }
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", CALLS_AFTER_CLOSE)
 def test_cluster_cannot_be_used_after_its_block(name):
     with argosy.testing.cluster(seed=1, network="random") as c:

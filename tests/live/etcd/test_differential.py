@@ -4,6 +4,8 @@ import os
 import subprocess
 import sys
 
+import pytest
+
 from argosy.bench.harness.etcd import EtcdCluster
 from argosy.ranges.base.keys import ETCD_SPACE
 from tests.conftest import ROOT
@@ -11,6 +13,7 @@ from tests.live.etcd.cluster import require_program
 from tests.live.etcd.differential.generator import SPLIT_KEYS
 
 
+@pytest.mark.long
 def test_answers_equal_those_of_etcd(request):
     require_program("etcd")
     cluster = request.getfixturevalue("etcd_cluster")

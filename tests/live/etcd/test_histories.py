@@ -10,6 +10,8 @@ from contextlib import suppress
 from itertools import count
 from random import Random
 
+import pytest
+
 from argosy.bench.harness.cluster import START_SECONDS_MAX, is_healthy, wait_for
 from argosy.ranges.base.keys import ETCD_SPACE
 from argosy.ranges.base.timestamp import LOGICAL_BITS
@@ -224,6 +226,7 @@ def inject_faults(cluster, rng, kills, wait_for_operations):
     wait_for_operations()
 
 
+@pytest.mark.long
 def test_histories_under_kills_and_splits(etcd_cluster):
     seed, kills = int(os.environ.get("ETCD_SEED", "0")), int(os.environ.get("ETCD_KILLS", "2"))
     print(f"seed {seed}")

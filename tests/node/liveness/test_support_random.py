@@ -120,6 +120,7 @@ class Schedule:
                     self.checked += 1
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(60))
 def test_support_outlasts_every_valid_grant(seed: int) -> None:

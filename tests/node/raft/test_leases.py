@@ -49,6 +49,7 @@ class LeaseSchedule(Schedule):
         super().heal_and_check()
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(18))
 def test_no_leader_is_elected_during_valid_lease(seed: int) -> None:

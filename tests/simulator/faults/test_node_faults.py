@@ -88,7 +88,7 @@ def test_nodes_that_restart_at_new_addresses_are_found(harness: ClusterHarness) 
     assert_available(harness)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_twelve_nodes_that_all_move_find_each_other_through_one(seed: int) -> None:
     ready = ReadyCluster(12, seed)

@@ -1,5 +1,7 @@
 """Tests that a node that is short of CPU or disk bandwidth recovers, instead of creating more work for itself."""
 
+import pytest
+
 from argosy.node.base.config import FOLLOWER_LOAD_MAX
 from argosy.node.base.coroutine import Coro
 from argosy.testing.controls import split_at
@@ -21,6 +23,7 @@ def _all_quiesced(harness: ClusterHarness) -> bool:
     return leaders > RANGES and len(replicas) == 3 * leaders and all(replica.raft.quiesced for replica in replicas)
 
 
+@pytest.mark.long
 def test_mass_elections_on_busy_nodes_converge() -> None:
     """Support expires while a node is paused, so all groups that it led need an election.
 

@@ -117,7 +117,7 @@ def _swap(one: bytes, other: bytes, transaction: KvTransaction) -> Coro[None]:
     transaction.put(other, first or b"2")
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=15)
 @pytest.mark.parametrize("cut", CUTS)
 def test_partition_causes_a_short_outage(cut: str) -> None:
     harness = ProbedCluster()
@@ -128,7 +128,7 @@ def test_partition_causes_a_short_outage(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("cut", ["1 and 2", "1 to 2", "2 to 1", "2 from all", "the client and 1"])
 def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     """TCP reports nothing behind a proxy, and on systems other than Linux."""
@@ -139,7 +139,7 @@ def test_heartbeats_alone_route_around_a_partition(cut: str) -> None:
     assert seconds < OUTAGE_SECONDS_MAX, probe
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("fault", ["pause", "cut"])
 @pytest.mark.parametrize("node", [1, 2])
 def test_commit_does_not_wait_long_for_a_silent_coordinator(fault: str, node: int) -> None:
@@ -207,6 +207,7 @@ def test_status_names_a_broken_link_until_it_is_repaired(cut: str, link: tuple[i
     assert (status.healthy, status.broken_links, status.fault_tolerance) == (True, (), 1)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("fault", ["pause", "long pause", "kill", "paused client"])
 def test_stopped_process_is_not_reported_as_a_broken_link(fault: str) -> None:
     harness = ProbedCluster()

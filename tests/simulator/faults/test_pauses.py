@@ -14,6 +14,7 @@ from argosy.txn.protocol.errors import Aborted
 from tests.simulator.pause_scenarios import FOREVER, PauseCluster
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("nodes", "has_relays"), [(3, False), (7, False), (7, True)])
 def test_nodes_stop_waiting_for_a_silent_oracle_together(nodes, has_relays):
     cluster = PauseCluster(nodes, has_relays)
@@ -37,6 +38,7 @@ def test_nodes_stop_waiting_for_a_silent_oracle_together(nodes, has_relays):
     assert max(ended) - began < 1.15
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("delay", [0.02, 0.199], ids=["before the commits", "before the reads"])
 @pytest.mark.parametrize("fault", ["power cut", "pause", "link to the clients", "link to a node"])
 def test_no_operation_waits_for_two_timeouts(fault, delay):

@@ -55,7 +55,7 @@ def elections_during(harness: ClusterHarness, seconds: float) -> int:
     return len(harness.cluster.safety.leaders) - before
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("starved", [1, 2, 3])
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.long)])
 def test_starved_cluster_keeps_its_leaders_and_takes_writes(seed: int, starved: int) -> None:

@@ -122,14 +122,14 @@ def test_each_row_of_the_table_holds_after_a_failover_inside_the_outage():
             assert (next(watch).changes[0].value, db.get("expiring"), lock.held) == (b"new", None, True)
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 6))])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario(name, seed):
     SCENARIOS[name](seed)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("delay", [0, 20])
 def test_every_failed_write_names_the_placement_driver(delay):
     def modify(transaction):
@@ -154,6 +154,7 @@ def test_every_failed_write_names_the_placement_driver(delay):
         assert "placement driver" in str(error)
 
 
+@pytest.mark.long
 def test_failing_writes_do_not_hold_up_the_gets_of_their_key():
     outage = OutageCluster(1)
     database = outage.database
@@ -170,6 +171,7 @@ def test_failing_writes_do_not_hold_up_the_gets_of_their_key():
         assert outage.world.now - started < 2
 
 
+@pytest.mark.long
 def test_nodes_report_the_outage():
     outage = OutageCluster(1)
     outage.stop_driver(silent=True)

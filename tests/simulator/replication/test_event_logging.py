@@ -143,7 +143,7 @@ def test_puts_and_idle_ranges_do_not_call_the_observer():
     assert harness.get(b"key") == b"value"
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [100, 107])
 def test_faults_repeat_no_event_and_observing_does_not_change_the_run(seed):
     observed, plain = ObservedSimulation(seed, seconds=10.0, ranges=3), Simulation(seed, seconds=10.0, ranges=3)

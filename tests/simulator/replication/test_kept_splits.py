@@ -31,6 +31,7 @@ def ranges(harness):
     return harness.execute(ranges_between(harness.admin_client.database, USER_SPACE, MAX_KEY))
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("tolerance_percent", [10, 1000], ids=["small cluster", "counts within the tolerance"])
 def test_neighbors_get_different_leaders_and_keep_them(monkeypatch, tolerance_percent):
     monkeypatch.setattr("argosy.ranges.placement.scheduler.policy.LEADER_TOLERANCE_PERCENT", tolerance_percent)
@@ -44,6 +45,7 @@ def test_neighbors_get_different_leaders_and_keep_them(monkeypatch, tolerance_pe
     assert [each.leader for each in ranges(harness)] == leaders
 
 
+@pytest.mark.long
 def test_split_outlasts_the_leader_until_it_is_filled_or_expires(monkeypatch):
     monkeypatch.setattr(kept_splits, "MERGE_IDLE_SECONDS", IDLE_SECONDS)
     monkeypatch.setattr(kept_splits, "REVIEW_SECONDS", IDLE_SECONDS / 10)
@@ -89,6 +91,7 @@ def test_new_leader_merges_nothing_until_it_has_read_the_rows(monkeypatch):
     assert [each.descriptor.start for each in ranges(harness)[1:]] == KEYS[:2]
 
 
+@pytest.mark.long
 def test_rows_end_with_a_merge_and_with_their_table_or_index(monkeypatch):
     monkeypatch.setattr(kept_splits, "MERGE_IDLE_SECONDS", IDLE_SECONDS)
     monkeypatch.setattr(kept_splits, "REVIEW_SECONDS", IDLE_SECONDS / 2)

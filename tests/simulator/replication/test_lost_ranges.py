@@ -128,6 +128,7 @@ def test_giving_up_names_the_data_and_resumes_collection_and_backups(site, tmp_p
     assert site.db.get("session/1") == b"permanent"
 
 
+@pytest.mark.long
 def test_the_advice_repairs_a_table_whose_index_has_survived(site, tmp_path):
     site.sql("ALTER TABLE kept ADD u int UNIQUE; UPDATE kept SET u = 7")
     tables = site.run(all_tables(site.core.with_keyspace(SQL_SPACE).begin()))
@@ -174,6 +175,7 @@ def test_the_advice_restores_all_lost_data_after_the_schedule_has_begun_a_new_ch
     assert dict(site.db.mapping("people")) == {1: "Ada"}
 
 
+@pytest.mark.long
 def test_the_advice_works_without_the_lost_labels_and_a_merge_names_its_obstacle(site, tmp_path):
     site.db.backup(tmp_path, keep_history=3600)
     site.stop_node()
@@ -187,6 +189,7 @@ def test_the_advice_works_without_the_lost_labels_and_a_merge_names_its_obstacle
     assert "was given up or recovered" in json.loads(cli("ranges --history --json"))["changes"][-1]["outcome"]
 
 
+@pytest.mark.long
 def test_a_restore_names_the_silent_node_that_it_waits_for(site, tmp_path, monkeypatch):
     monkeypatch.setattr("argosy.backup.placement.INSTALL_SECONDS", 5.0)
     site.db.backup(tmp_path)
@@ -209,6 +212,7 @@ def test_essential_keys_are_not_given_up(site, span):
     assert "cannot be given up" in cli(f"{GIVE_UP} --yes", 1)
 
 
+@pytest.mark.long
 def test_backups_name_missing_data_and_skip_it_once_dropped(site, tmp_path):
     site.db.backup(tmp_path)
     site.stop_node()
@@ -222,6 +226,7 @@ def test_backups_name_missing_data_and_skip_it_once_dropped(site, tmp_path):
     site.db.backup(tmp_path)
 
 
+@pytest.mark.long
 def test_other_tasks_pass_an_unavailable_range(site):
     site.sql("CREATE DATABASE other")
     gateways = Gateways()

@@ -43,7 +43,7 @@ def frozen_merge_ids(harness: SplitCluster) -> list[int]:
     ]
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=15)
 @pytest.mark.parametrize("node", [0, 1, 2])
 @pytest.mark.parametrize("milliseconds", [5, 15, 30, 60, 120, 240])
 def test_merge_is_resolved_after_a_crash_at_any_step(node, milliseconds):

@@ -177,6 +177,7 @@ def test_index_of_a_pinned_table_is_complete_beside_a_writer(regions, monkeypatc
         assert regions.sql(lookup.format(value)) == [(key,)]
 
 
+@pytest.mark.long
 def test_rules_follow_tables_until_their_rows_are_cleared(regions, spills):
     regions.sql(CREATE.format("orders"))
     regions.pin("asia", table="orders")
@@ -211,6 +212,7 @@ def check_rule_names_stay(regions, expected):
         assert regions.rule_names() == expected
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("drop", ["DROP TABLE orders", "DROP TABLE orders; " + CREATE.format("orders")])
 def test_rule_of_a_dropped_table_is_marked_although_a_rewrite_still_has_a_lease(regions, drop):
     regions.sql(CREATE.format("orders"))
@@ -220,6 +222,7 @@ def test_rule_of_a_dropped_table_is_marked_although_a_rewrite_still_has_a_lease(
     check_rule_names_stay(regions, {"table argosy.orders (dropped)"})
 
 
+@pytest.mark.long
 def test_rules_of_a_dropped_database_are_marked_although_a_rewrite_still_has_a_lease(regions):
     regions.sql("CREATE DATABASE shop")
     database_id = regions.execute(resolve_database(regions.core.with_keyspace(SQL_SPACE), "shop"))
@@ -233,6 +236,7 @@ def test_rules_of_a_dropped_database_are_marked_although_a_rewrite_still_has_a_l
     check_rule_names_stay(regions, {"database shop (dropped)", "table shop.orders (dropped)"})
 
 
+@pytest.mark.long
 def test_rule_of_a_dropped_database_is_marked_although_its_only_table_was_never_committed(regions):
     regions.sql("CREATE DATABASE shop")
     regions.pin("eu", database="shop")
@@ -300,6 +304,7 @@ def test_rules_of_an_unfinished_copy_are_not_marked_as_dropped(regions, tmp_path
     assert names == {"database argosy", "table argosy.orders", "database shop", "table shop.orders"}
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     ("source", "namesake", "expected"),
     [
@@ -344,7 +349,7 @@ def test_restore_writes_rows_only_where_the_rules_allow(regions, tmp_path, monke
     assert regions.db["eu/ada"] == b"1"
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("fault", ["read", "timeout", "change"])
 def test_wait_and_backup_fail_while_the_rules_cannot_follow(regions, tmp_path, monkeypatch, fault, without_waits):
     def fail_to_read(_):
@@ -443,6 +448,7 @@ def test_wait_covers_a_table_that_was_just_created(regions, without_waits):
         regions.db.wait_for_placement("argosy")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("form", ["{}", "BEGIN; {}; COMMIT"])
 def test_write_during_the_move_does_not_abort_a_rewrite(regions, monkeypatch, form):
     regions.sql(CREATE.format("orders"))
@@ -537,6 +543,7 @@ def test_lease_of_an_earlier_release_is_not_claimed(regions):
     assert [each.spans for each in regions.execute(fetch_rules(regions.core))] == [()]
 
 
+@pytest.mark.long
 def test_restore_between_backups_has_the_rules_of_the_tables_of_that_time(regions, tmp_path, monkeypatch):
     regions.sql(CREATE.format("orders"))
     regions.pin("eu", table="orders")

@@ -17,8 +17,7 @@ def test_scenario(name):
     SCENARIOS[name](1)
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("name", goal_scenarios.SCENARIOS)
 def test_competing_goals(name):
     goal_scenarios.SCENARIOS[name](1)

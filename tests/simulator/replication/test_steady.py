@@ -315,6 +315,7 @@ def test_writes_of_a_steady_group_update_no_index_or_timer(monkeypatch):
     assert sum(each in group.rafts() for each in changed) <= 30
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.extended
 @pytest.mark.parametrize("limit", ["PASS_GROUPS_MAX", "PASS_BYTES_MAX"])
 def test_pass_goes_on_in_later_steps(monkeypatch, limit):

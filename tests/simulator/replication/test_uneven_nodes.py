@@ -47,6 +47,7 @@ def test_cluster_that_is_slow_everywhere_evicts_nobody(illness):
     assert not {illness, "recovering"} & set(run.conditions())
 
 
+@pytest.mark.long
 def test_driver_leaves_first_and_leaders_return_one_by_one():
     run = UnevenCluster(disks=[AMPLE] * 3, link_model=CALM)
     victim = run.leaders()[0]
@@ -116,7 +117,7 @@ def test_new_nodes_make_room_in_a_full_cluster(calm_network):
     assert type(reply) is Refused and "no room" in reply.reason
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize(("bandwidth", "rate"), [(500_000, 0), (0, 256 << 10)])
 def test_rebuild_gives_way_to_writes(bandwidth, rate):
     run = UnevenCluster(disks=[AMPLE] * 4, link_model=CALM, split_bytes=1 << 30)

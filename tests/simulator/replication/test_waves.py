@@ -155,6 +155,7 @@ def test_scenario(name):
     SCENARIOS[name](0)
 
 
+@pytest.mark.long
 def test_fixed_delay_counts_the_farthest_partner_and_the_disk(monkeypatch):
     load = Load(writers=1)
     delays = []
@@ -185,6 +186,7 @@ def test_last_client_of_a_slow_node_is_not_delayed():
     assert soon < 1.1 * median(load.watch(0.2))
 
 
+@pytest.mark.long
 def test_node_without_partners_ends_its_waves():
     load = Load()
     store = load.nodes[3].store

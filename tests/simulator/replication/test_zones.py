@@ -144,6 +144,7 @@ def round_trips(client):
     return counts
 
 
+@pytest.mark.long
 def test_manual_has_the_round_trips_across_regions():
     layout = ZoneLayout(parse_sites("east/a west/a south/a"), parse_sites("east"), region_seconds=REGION_SECONDS)
     zoned = ZonedCluster(1, layout, ranges=2)

@@ -46,6 +46,7 @@ def substitute(history, old, new):
     return [new if each is old else each for each in history]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("name", CHECKERS)
 @for_many_histories
 def test_serial_execution_passes(name, seed, count, clients):

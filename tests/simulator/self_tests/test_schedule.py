@@ -44,7 +44,7 @@ def test_omitting_faults_does_not_change_the_others() -> None:
     assert Simulation(3, faults=()).nemesis.faults == []
 
 
-@pytest.mark.sampled(every=7)
+@pytest.mark.sampled(every=35)
 @pytest.mark.parametrize("name", sorted(FAULT_INJECTORS))
 def test_guarantees_hold_under_one_repeated_fault(name: str) -> None:
     simulation = Simulation(5, "lists", seconds=6.0, nodes=4)
@@ -53,7 +53,7 @@ def test_guarantees_hold_under_one_repeated_fault(name: str) -> None:
     assert simulation.nemesis.counts[name]
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(3))
 def test_raft_is_safe_under_unbounded_clock_drift(seed: int) -> None:
     simulation = Simulation(seed, "registers", seconds=10.0, wild_clocks=True)
@@ -73,6 +73,7 @@ def test_raft_is_safe_under_unbounded_clock_drift(seed: int) -> None:
     assert len(simulation.cluster.safety.leaders) > 2
 
 
+@pytest.mark.long
 def test_injected_faults_are_logged_and_counted() -> None:
     simulation = Simulation(3, seconds=8.0)
     lines: list[str] = []

@@ -91,6 +91,7 @@ def test_only_the_range_with_garbage_is_woken(harness, monkeypatch):
     assert harness.exact(b"a") == before._replace(size=before.live_bytes, dead_bytes=0, oldest_garbage=NEVER)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("has_new_leader", [False, True])
 def test_idle_range_refuses_an_expired_transaction(harness, has_new_leader):
     reader, writer = harness.database.begin(), harness.database.begin()
@@ -131,6 +132,7 @@ def test_little_garbage_waits_until_it_is_worth_a_scan(harness):
     assert not harness.exact(b"b").dead_bytes
 
 
+@pytest.mark.long
 def test_new_leader_does_not_start_the_wait_again(harness):
     harness.write(b"b", 1)
     for _ in range(3):
@@ -160,6 +162,7 @@ def test_nodes_that_never_finish_a_survey_still_reach_the_end_of_a_range(harness
     pytest.fail("the garbage has remained")
 
 
+@pytest.mark.long
 def test_lag_grows_until_a_due_range_is_collected(harness, monkeypatch):
     def lag():
         return max(monitoring_of(node.store)._sources.gc_collector.lag_seconds() for node in harness.cluster.nodes)
@@ -221,6 +224,7 @@ def test_prewrite_is_refused_by_a_bound_that_was_still_in_the_log():
     race_prewrite_with_bound(1)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("rival", "is_behind", "pauses"),
     [

@@ -203,6 +203,7 @@ def test_node_that_returns_with_a_full_disk_catches_up_in_small_portions(harness
     assert 0 < peak <= node.disk.free_bytes // 8
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("remedy", ["free_space", "delete"])
 def test_snapshot_that_does_not_fit_waits_while_other_ranges_catch_up(harness: ClusterHarness, remedy: str):
     """Its commit would fail forever, and block the commits that free space."""

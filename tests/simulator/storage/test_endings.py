@@ -115,6 +115,7 @@ def watched_changes(db, after):
     return changes
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(each, marks=pytest.mark.long) for each in range(3, 40))])
 def test_all_readers_see_the_same_history(seed, monkeypatch, tmp_path):
     monkeypatch.setattr(ending, "DELETED_AT_OPEN_MAX", 0)

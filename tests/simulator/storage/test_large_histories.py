@@ -79,7 +79,7 @@ def test_one_key_with_a_long_history(cluster, tmp_path, monkeypatch):
     assert db["state"] == value(COUNT)
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("ending", ["deleted", "expired"])
 def test_many_keys_with_large_values(cluster, tmp_path, ending):
     db = cluster.database

@@ -29,7 +29,7 @@ def test_idle_range_compacts_its_log_once_the_follower_catches_up():
         assert retained_entries() < 20, "only the placement driver, which is never idle, keeps some entries"
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize(("factor", "scale"), [(2, 1.0), (32, 1 / 16)])
 def test_ranges_filled_in_turn_share_the_retention_budget(monkeypatch: pytest.MonkeyPatch, factor, scale):
     """A range that had the budget to itself must give up its share, although it gets no further writes."""

@@ -3,6 +3,8 @@
 from collections import Counter
 from itertools import pairwise
 
+import pytest
+
 from argosy.testing.checkers.history import Violation
 from argosy.txn.client.reads.spans import scan_pages
 from tests.simulator.counts_support import CountWorkload
@@ -38,6 +40,7 @@ def run_spans(seed):
     return Simulation(seed, SpansWorkload, 20.0).run()
 
 
+@pytest.mark.long
 def test_pages_agree_with_scans_under_faults():
     totals = Counter()
     for seed in range(4):

@@ -197,6 +197,7 @@ def test_ranges_are_served_while_all_nodes_are_warming():
     assert harness.leader().state_store.is_warming()
 
 
+@pytest.mark.long
 def test_liveness_is_checked_only_after_the_page_faults_of_the_last_step():
     simulation = Simulation(1, "bank", seconds=2.0, faults=(), nodes=3, ranges=1)
     fault_seconds = 100.0

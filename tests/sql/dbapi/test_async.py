@@ -52,6 +52,7 @@ async def test_statements_cursors_and_transactions():
         await connection.execute("SELECT 1")
 
 
+@pytest.mark.sampled(every=2)
 @on_each_loop
 async def test_connections_share_a_directory_and_close_in_any_order(tmp_path):
     opened = []

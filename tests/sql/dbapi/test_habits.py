@@ -119,7 +119,7 @@ def test_read_only_connection_leaves_its_directory_as_it_is(tmp_path):
     assert files() == before
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("first", ["", "COMMIT", "COMMIT; UPDATE t SET v = 'own' WHERE k = 5999"])
 def test_loop_over_a_cursor_can_commit(first):
     queries = "SELECT * FROM t", "SELECT * FROM t WHERE k % 7 <> 1", "SELECT a.k, b.v FROM t a JOIN t b ON a.k = b.k"

@@ -32,6 +32,7 @@ def build(monkeypatch):
         yield create_index
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "definition",
     [
@@ -168,6 +169,7 @@ def test_misplaced_entry_is_not_reported_as_a_duplicate(build, monkeypatch):
     assert connection.execute(insert).rowcount == 1
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("first", ["INSERT INTO t (name) VALUES ('a')", "DELETE FROM t WHERE id = 1"])
 @pytest.mark.parametrize("second", ["INSERT INTO t (name) VALUES ('b')", "DELETE FROM t WHERE id = 2"])
 def test_unique_index_without_a_record_is_written_with_one_version_of_its_zones(build, monkeypatch, first, second):

@@ -40,6 +40,7 @@ def column(db):
     connection.close()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("definition", ["JSONB", "JSONB PRIMARY KEY", "JSONB UNIQUE"])
 def test_jsonb_sorts_as_in_postgres_and_then_by_text(column, definition):
     column(f"CREATE TABLE t (v {definition})")
@@ -63,6 +64,7 @@ def test_the_definition_of_a_table_compares_jsonb_as_text(column):
     assert column("SELECT v FROM t WHERE low") == column("SELECT v FROM t WHERE v > '50'") == ["100"]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("source", ["argosy_mapping('m')", "argosy_keys()", "argosy_keys('a', 'b')"])
 def test_a_narrowed_scan_finds_what_a_whole_one_finds(db, column, source):
     db.mapping("m").update(dict.fromkeys(KEYS))

@@ -35,7 +35,7 @@ def test_later_writes_and_their_rollback_change_no_row(connection, isolation):
         connection.rollback()
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("spills", [False, True])
 @pytest.mark.parametrize("table", ["t", "created"])
 def test_rollback_to_a_savepoint_changes_no_row(connection, monkeypatch, table, spills):
@@ -67,6 +67,7 @@ def test_dropped_cursors_leave_no_savepoints_behind(connection):
     assert connection.session.transaction.state.writes.savepoint.parent is None
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("in_savepoints", [False, True])
 def test_a_loop_of_unfinished_queries_piles_up_no_savepoints(connection, monkeypatch, in_savepoints):
     monkeypatch.setattr(query_view, "VIEWS_PER_COPY", 2)

@@ -81,6 +81,7 @@ def test_listing_the_transitions_of_the_final_rule_keeps_the_version(install):
     assert install(RULE, *listed) == install(RULE, *listed, "2025-03-30 00:00", "2025-10-26 00:00")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("key", "is_coarse"), [(NAMED, False), (NAMED, True), ("(at AT TIME ZONE zone)", False)])
 def test_moved_hour_neither_hides_a_row_nor_admits_a_duplicate(install, connect, tmp_path, key, is_coarse):
     install(RULE)

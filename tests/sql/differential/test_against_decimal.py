@@ -138,6 +138,7 @@ def test_random_expressions_match_decimal(run, example_settings):
     check()
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("indexed", [False, True], ids=["table scan", "index scan"])
 @pytest.mark.parametrize("discount, parameters", [("0.06", ()), (":d", {"d": 0.06}), (":d", {"d": Decimal("0.06")})])
 @pytest.mark.parametrize("default_variation", ["--off none --tiny 0"], ids=["all rules"])  # It checks the plan.

@@ -41,13 +41,15 @@ def test_random_statements_match_sqlite(run, batch_size, example_settings):
 
 
 @pytest.mark.parametrize("batch_size", [2], indirect=True)
-def test_random_statements_match_sqlite_over_several_ranges(tmp_path, batch_size):
+@pytest.mark.parametrize("seeds", [6, pytest.param(12, marks=pytest.mark.long)])
+def test_random_statements_match_sqlite_over_several_ranges(tmp_path, batch_size, seeds):
     with open_session(tmp_path / "node") as run:
-        for seed in range(12):
+        for seed in range(seeds):
             run_random_workload(run, Random(seed), ranges=3)
         assert len(run("SHOW RANGES")) > 10
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("kind", SUFFIX_TEMPLATES)
 def test_operator_precedence_matches_sqlite(run, example_settings, kind):
     @example_settings(EXAMPLES)
@@ -61,7 +63,7 @@ def test_operator_precedence_matches_sqlite(run, example_settings, kind):
     check()
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.long
 @pytest.mark.parametrize("batch_size", [1, 2, 3, 7], indirect=True)
 def test_operators_keep_their_state_across_batches(run, batch_size):
     rng = Random(batch_size)

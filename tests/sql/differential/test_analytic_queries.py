@@ -23,7 +23,7 @@ def fill(pair, generator):
     pair.execute("CREATE INDEX by_a ON u (a)")
 
 
-@pytest.mark.sampled(every=3, first=1)
+@pytest.mark.sampled(every=9, first=1)
 @pytest.mark.skipif(not MODERN_SQLITE, reason="this SQLite has no RIGHT or FULL JOIN")
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("batch_size", [None, 2], indirect=True)

@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,7 +10,6 @@ from argosy.sql.base.errors import SqlError
 from tests.sql.differential.expression_generator import KINDS
 from tests.sql.differential.write_generator import WriteGenerator
 
-EXAMPLES = 200
 TOKEN = re.compile(r"x?'(?:[^']|'')*'|\"[^\"]*\"|:p\d+|\d+\.\d+|\w+|[<>=!|]+|\S")
 EXTRA_TOKENS = TOKEN.findall(
     "SELECT * ( ) , NULL 1 1.5 '' x'' a t - / || AS DISTINCT NOT AND IN count min CASE WHEN END IS LIKE BETWEEN EXISTS "
@@ -18,8 +18,9 @@ EXTRA_TOKENS = TOKEN.findall(
 )
 
 
-def test_mutated_statements_succeed_or_raise_sql_error(run, example_settings):
-    @example_settings(EXAMPLES)
+@pytest.mark.parametrize("examples", [50, pytest.param(200, marks=pytest.mark.long)])
+def test_mutated_statements_succeed_or_raise_sql_error(run, example_settings, examples):
+    @example_settings(examples)
     @given(st.randoms(use_true_random=False))
     def check(rng):
         table_generator = WriteGenerator(rng)

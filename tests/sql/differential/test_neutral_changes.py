@@ -168,7 +168,7 @@ def test_no_result_changes(node, seed):
         run_history(node, seed, variant_class, expected)
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.long
 @pytest.mark.parametrize("isolation", sorted(set(ISOLATION_LEVELS)))
 @pytest.mark.parametrize("seed", seeds(LONG_SEEDS // 4))
 def test_no_result_changes_with_tiny_limits_and_fewer_shortcuts(node, seed, isolation):
@@ -186,6 +186,7 @@ def test_no_result_changes_with_unpublished_indexes(node, seed, isolation):
         run_history(node, seed, variant_class, expected, isolation)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("width", [1, 300], ids=["inline", "spilled"])
 @pytest.mark.parametrize("deferral", ["", "DEFERRABLE"])
 def test_a_transaction_writes_to_the_unique_index_that_it_has_built(node, width, deferral):

@@ -9,6 +9,7 @@ ROWS = 2_000
 LAYERS = ("sql/executor/", "sql/storage/", "sql/base/datatypes/")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "statement",
     [

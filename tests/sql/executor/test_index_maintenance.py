@@ -177,6 +177,7 @@ def test_dropped_index_name_can_be_reused(run):
     assert run.verify_indexes("t") == {"i": 1}
 
 
+@pytest.mark.long
 def test_index_count_is_limited_but_value_size_is_not(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a TEXT UNIQUE)")
     run("INSERT INTO t VALUES (1, ?)", ("x" * 500,))

@@ -59,6 +59,7 @@ def test_uncorrelated_index_scan_is_materialized(tables):
     assert tables(text) == result
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "text",
     [
@@ -131,6 +132,7 @@ def test_single_outer_row_changes_with_the_outermost_row(tables):
     assert tables(text) == [(0, 750), (1, 750), (2, 750), (3, 749), (4, 0)]
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "joined", ["customers d JOIN orders o ON o.id = d.id", "orders o JOIN customers d ON o.id = d.id AND d.least < 999"]
 )

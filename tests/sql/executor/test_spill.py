@@ -49,6 +49,7 @@ def use(run, monkeypatch, workspace):
     return workspace
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("text", SPILLING)
 @pytest.mark.parametrize("batch_size", [200], indirect=True)
 def test_spilling_gives_the_same_rows_and_frees_its_files(filled, monkeypatch, batch_size, text):

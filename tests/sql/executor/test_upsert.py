@@ -208,6 +208,7 @@ def test_upsert_through_executemany(table):
     assert [row[3] for row in rows(table)[3:]] == [7, 1]
 
 
+@pytest.mark.long
 def test_conflicts_are_detected_across_batches(run):
     run("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER UNIQUE, n INTEGER)")
     count = BATCH_ROWS + 300

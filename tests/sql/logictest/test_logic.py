@@ -11,13 +11,17 @@ from tests.sql.support.distortion import DISTORTIONS
 FILES = sorted(Path(__file__).with_name("scripts").glob("*.test"))
 
 
-@pytest.mark.parametrize("batch_size", [pytest.param(None, marks=pytest.mark.quick), 1, 2], indirect=True)
+@pytest.mark.parametrize(
+    "batch_size",
+    [pytest.param(None, marks=pytest.mark.quick), pytest.param(1, marks=pytest.mark.long), 2],
+    indirect=True,
+)
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.stem)
 def test_logic_script_passes(run, file, batch_size):
     run_script(file.read_text(), run, SqlError)
 
 
-@pytest.mark.sampled(every=9)
+@pytest.mark.sampled(every=27)
 @pytest.mark.parametrize(
     "distortion",
     [

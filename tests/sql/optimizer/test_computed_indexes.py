@@ -3,6 +3,7 @@
 import pytest
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("index", "clause", "used"),
     [

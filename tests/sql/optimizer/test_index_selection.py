@@ -93,6 +93,7 @@ def test_column_after_a_truncated_bound_is_still_compared(run, key, condition):
     assert run(f"DELETE FROM l WHERE {condition} AND s = ?", (7, text)) == 1
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("kind", ["INTEGER", "REAL", "NUMERIC"])
 def test_key_spans_match_comparisons_across_numeric_types(run, kind):
     convert = {"INTEGER": int, "REAL": float, "NUMERIC": Decimal}[kind]

@@ -78,7 +78,7 @@ class OptimizerHarness:
         return f"rows: {len(rows)}"
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=10)
 @pytest.mark.extended
 @pytest.mark.parametrize("path", scripts(Path(__file__).parent / "scripts"), ids=lambda path: path.stem)
 def test_rules_rewrite_plans_and_keep_their_rows(table, path, rewrite):

@@ -8,7 +8,7 @@ from argosy import dbapi
 from tests.work import lines_of
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=10)
 @pytest.mark.parametrize(
     "call",
     ["sum(c{})", "avg(c{} + 1)", "count(DISTINCT c{})", "sum(c{}) OVER ()", "sum(random())", "sum(random()) OVER ()"],

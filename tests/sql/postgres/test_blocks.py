@@ -57,6 +57,7 @@ ERRORS = [
 ]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("body", "expected"), NOTICES, ids=range(len(NOTICES)))
 def test_a_block_raises_the_notices_that_postgres_raises(pg, body, expected):
     pg(SCHEMA)
@@ -64,6 +65,7 @@ def test_a_block_raises_the_notices_that_postgres_raises(pg, body, expected):
     assert "|".join(pg.notices()) == expected
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(("body", "state"), ERRORS, ids=range(len(ERRORS)))
 def test_an_error_changes_nothing(pg, body, state):
     pg(SCHEMA)

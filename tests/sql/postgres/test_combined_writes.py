@@ -111,6 +111,7 @@ def outcome(pg, run, dialect, variant, text, rows, is_combined):
         define("ROLLBACK")
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 5))])
 @pytest.mark.parametrize("variant", VARIANTS)
 @pytest.mark.parametrize("dialect", ["argosy", "postgres"])

@@ -39,6 +39,7 @@ def test_a_column_is_read_like_its_fields(kind):
         assert outcome(read_column, [text, text]) == outcome(lambda each: [read(each)] * 2, text)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("is_csv", [False, True])
 def test_pieces_give_the_rows_and_errors_of_single_lines(pg, monkeypatch, is_csv):
     pg("CREATE TABLE t (a int, b text)")

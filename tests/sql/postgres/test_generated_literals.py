@@ -127,6 +127,7 @@ def outcome(execute, text):
             execute("ROLLBACK")
 
 
+@pytest.mark.sampled(every=3)
 def test_a_template_gives_the_answers_and_errors_of_the_text(client, monkeypatch, request):
     (execute, use_first), shared = client, set()
     bind = SharedPlan.bind

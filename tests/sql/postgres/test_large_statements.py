@@ -23,7 +23,7 @@ def columns(count):
     return ", ".join(f"c{each} {'TEXT' if each % 2 else 'INTEGER'}" for each in range(count))
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 def test_widest_table_and_result(sql):
     sql(f"CREATE TABLE wide ({columns(1600)})")
     sql("INSERT INTO wide (c0, c1599) VALUES (1, 'a')")
@@ -36,6 +36,7 @@ def test_widest_table_and_result(sql):
             sql(statement)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("level", "innermost", "result"),
     [
@@ -53,6 +54,7 @@ def test_hundred_levels(sql, level, innermost, result):
     assert sql(f"SELECT k FROM t WHERE {text} = {result}") == [(1,)]
 
 
+@pytest.mark.sampled(every=2)
 def test_chain_of_thousand_operators(sql):
     chain = "n" + " + n - k" * 500
     assert sql(f"SELECT {chain} FROM t ORDER BY k") == [(3007,), (None,)]
@@ -71,6 +73,7 @@ def test_long_chain_can_be_stored_and_grouped(sql, pg):
         sql("INSERT INTO t (k, n) VALUES (3, 7)")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("count", [100, 110, 119, 150])
 def test_chain_finds_its_start_in_group_by(sql, count):
     key = "n" + " + k" * count

@@ -71,7 +71,7 @@ def large_commits(monkeypatch):
     return commits
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("batch_size", [3], indirect=True)
 @pytest.mark.parametrize("has_defaults", [False, True], ids=["serializable", "read committed"])
 def test_results_equal_those_of_ordinary_transactions(

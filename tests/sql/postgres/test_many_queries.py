@@ -20,7 +20,7 @@ def test_long_chains_of_set_operations(sql):
     assert sql(" INTERSECT ".join(["SELECT 7"] * COUNT)) == [(7,)]
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.long
 @pytest.mark.parametrize("condition", ["EXISTS (SELECT 1 WHERE k <> {})", "k NOT IN (SELECT {})"])
 def test_many_subqueries_in_one_clause(sql, condition):
     conditions = " AND ".join(map(condition.format, range(COUNT)))

@@ -120,6 +120,7 @@ def test_default_budget_follows_the_limits_of_the_process(monkeypatch, tmp_path)
     assert first.pool is second.pool and first.pool.limit == 7 << 20
 
 
+@pytest.mark.long
 def test_stack_for_parsing_grows_with_the_operators_and_not_with_the_data(monkeypatch):
     monkeypatch.setattr(library._LONG_THREADS, "_idle", [])
     sizes, stack_size = [], threading.stack_size

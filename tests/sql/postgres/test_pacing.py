@@ -67,7 +67,7 @@ def test_conditions_of_scans_and_literals_of_inserts_pause(pg, statement):
     assert pauses(pg, statement)[1] >= 98
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("last", ["7", "NULL"])
 def test_wide_operations_are_compiled_in_small_parts_with_the_same_results(pg, monkeypatch, last):
     sizes = []

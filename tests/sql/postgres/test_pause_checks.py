@@ -22,7 +22,7 @@ STATEMENTS = {
 }
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("name", STATEMENTS)
 def test_calls_between_two_checks_are_few(pg, name):
     pg(STATEMENTS[name])  # It imports modules.

@@ -111,6 +111,7 @@ def test_insert_into_a_table_without_a_key_soon_stops_scanning_for_its_last_row(
     assert pg("INSERT INTO h VALUES ('5'), ('6'); TABLE h") == [(str(each),) for each in range(1, 7)]
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "call", ["SELECT repack()", "COPY (SELECT repack()) TO STDOUT", "EXECUTE echo(repack())", "TABLE repacked"]
 )

@@ -78,6 +78,7 @@ def test_gin_indexes_are_refused(pg):
         assert pg.error(f"{head} (bucket_count = 2)").state == "0A000"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("key", ["INTEGER PRIMARY KEY", "SERIAL PRIMARY KEY", "SERIAL"])
 def test_a_conversion_keeps_rows_and_generated_keys(sql, run, pg, key):
     run(f"CREATE TABLE t (k {key}, v INTEGER CONSTRAINT u UNIQUE)")
@@ -133,6 +134,7 @@ def test_the_optimizer_counts_the_buckets_and_needs_no_sort(run):
     assert "in 8 buckets backwards" in plan and "sort" not in plan
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("batch_size", [2], indirect=True)
 @pytest.mark.parametrize(
     "key",

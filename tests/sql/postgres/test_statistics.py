@@ -269,6 +269,7 @@ def test_column_without_a_type_mixes_numbers_and_text(run, pg):
     assert pg("SELECT histogram_bounds::text FROM pg_stats WHERE attname = 'a'") == [("{1,1.5,x}",)]
 
 
+@pytest.mark.long
 def test_long_keys_on_disk_are_counted(tmp_path):
     with open_session(tmp_path / "node") as run:
         run("CREATE TABLE t (k INTEGER, a TEXT, PRIMARY KEY (a, k))")

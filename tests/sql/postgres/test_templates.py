@@ -109,7 +109,7 @@ def test_texts_that_keep_coming_get_plans_of_their_own(run, count):
     assert uses == [{True}] * SHARED_USES_MAX + [{False}] * 2
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=6)
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", ["smallint", "numeric(4, 1)", "real", "varchar(3)", "char(3)", "date", "timestamptz"])
 def test_a_template_gives_the_answers_of_the_text(pg, kind):
@@ -138,6 +138,7 @@ def test_a_literal_follows_the_type_that_another_gateway_gives_its_column(pg):
     assert pg.error(f" {insert}").offset == pg.error(f" {insert}").offset == insert.index("t VALUES") + 1
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("kind", "literal", "expected"),

@@ -19,7 +19,7 @@ def node():
         yield node
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.long
 @pytest.mark.parametrize("generator", ["sessions", "histories"])
 def test_forced_restarts_change_nothing(node, generator):
     counts = Counter()

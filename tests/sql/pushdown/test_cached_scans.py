@@ -77,8 +77,7 @@ def plain(pg, text):
         return other.text(text)
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("is_local", [True, False])
 def test_repeated_scans_follow_writes_and_schema_changes(pg, monkeypatch, is_local):
     monkeypatch.setattr(SpanComputation, "_is_local", lambda *_: is_local)
@@ -110,6 +109,7 @@ def test_truncation_follows_the_zone_and_stays_in_the_client_unless_that_is_fixe
         assert bool(replies) is is_pushed
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("outputs", ["k", "k, r"])
 def test_index_is_filtered_at_the_ranges_and_long_entries_keep_their_order(pg, replies, outputs):
     pg("CREATE INDEX ON t (s, n)")

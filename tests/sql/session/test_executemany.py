@@ -187,6 +187,7 @@ def test_timestamp_with_time_zone_is_stored_in_utc(table):
     assert table("SELECT at, day FROM u ORDER BY k") == [(timestamp, timestamp.date()), (None, None)]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "text",
     [

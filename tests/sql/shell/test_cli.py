@@ -119,6 +119,7 @@ def run_from(sql, tmp_path, source, text, *options):
     return sql(*options, *arguments, stdin=script.read_bytes())
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("source", ["pipe", "-f", "\\i", "-c"])
 @pytest.mark.parametrize(("start", "end"), [("", "\r"), ("\ufeff", "\r"), ("\ufeff", "\r\n"), ("\ufeff", "\n")])
 def test_script_may_have_any_line_ends(sql, tmp_path, source, start, end):

@@ -49,7 +49,7 @@ def split(script):
     return [(each.error.state if each.error else each.text, each.line) for each in split_statements(read_lines(script))]
 
 
-@pytest.mark.sampled(every=11)
+@pytest.mark.sampled(every=33)
 @pytest.mark.parametrize("shift", range(-4, 4))
 @pytest.mark.parametrize("rest", ["--;\n;", "/*;*/;", "\\g ", "\\go;", "\r\n;", "';''\n\\q\n';"])
 def test_token_may_span_two_pieces_of_a_long_line(rest, shift):

@@ -47,6 +47,7 @@ def test_views_sequences_and_unknown_names(engine):
         inspector.get_columns("t_id_seq")
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("method", [None, "multi"])
 def test_pandas_writes_and_reads_a_frame(engine, method):
     pandas = pytest.importorskip("pandas", reason="pandas is not installed")

@@ -32,6 +32,7 @@ def write_without_index(run, *statements):
     return start, prefix_end(start)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("spills", [False, True])
 @pytest.mark.parametrize("target", ["", "t", "main.by_a", "TABLE t", 'INDEX "By_a"', "t_pkey", "BINARY"])
 def test_missing_stale_and_dangling_entries_are_repaired(run, monkeypatch, target, spills):

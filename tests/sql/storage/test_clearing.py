@@ -27,6 +27,7 @@ def markers(run):
     return run.wait(run.engine.database.count(DROPPED_PREFIX, prefix_end(DROPPED_PREFIX)))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("statements", "left"),
     [("DROP TABLE t", 0), ("TRUNCATE t", 0), ("DROP INDEX t_a", ROWS + 2), ("DROP INDEX t_a; DROP TABLE t", 0)],

@@ -51,6 +51,7 @@ def test_collection_leaves_the_lease_of_a_commit_alone(pg, monkeypatch, is_old_c
     assert pg("SELECT a FROM copy ORDER BY a") == ROWS
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("load", LOADS)
 @pytest.mark.parametrize("moment", ["before", "before, and purged", "after"])
 def test_revocation_around_the_end_of_the_leases_fails_the_commit(pg, monkeypatch, load, moment):

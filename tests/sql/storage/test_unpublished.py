@@ -83,7 +83,7 @@ def test_failed_statement_undoes_its_spilled_rows(run):
     assert run("SELECT count(*), count(*) FILTER (WHERE k BETWEEN 1000 AND 1999) FROM t") == [(2 * ROWS, 0)]
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("seed", range(3))
 def test_savepoints_agree_with_a_model(run, seed):
     rng, model, saved = Random(seed), {}, []

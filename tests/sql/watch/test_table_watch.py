@@ -229,6 +229,7 @@ def test_bad_arguments(db, arguments, message):
         db.watch_table(**arguments)
 
 
+@pytest.mark.sampled(every=2)
 @on_each_loop
 async def test_an_async_watch_loses_nothing_to_cancellations_and_ends_with_its_close():
     async with argosy.open(":memory:") as db, dbapi.connect_async(db, autocommit=True) as connection:

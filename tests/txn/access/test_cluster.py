@@ -90,6 +90,7 @@ def test_table_watch_needs_the_right_to_read_tables(cluster, app):
     admin.close()
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(
     "edit",
     [partial(editing.remove_user, "app_writer"), partial(editing.revoke_roles, "app_writer", ROLES["app_writer"])],

@@ -91,6 +91,7 @@ def known_to_heartbeat(outage, node):
     return outage.execute(ask())
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("source", ["heartbeat", "batch"])
 def test_timestamp_of_any_running_node_is_usable_in_an_outage(monkeypatch, source):
     as_certificates(monkeypatch)

@@ -77,7 +77,7 @@ WRITERS = [put, add, blind_write, add_in_transaction, update, locked_update]
 KEYS = ("hot/a", "hot/z")
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.sampled(every=12)
 @pytest.mark.extended
 @pytest.mark.parametrize("layout", ["one_key", "one_range", "two_ranges"])
 @pytest.mark.parametrize("writer", WRITERS, ids=lambda each: each.__name__)

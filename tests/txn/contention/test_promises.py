@@ -171,6 +171,7 @@ def test_waiters_are_served_in_the_order_of_their_arrival(kind, clients):
     simulate(main, nodes=1)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("layout", ["one_range", "two_ranges", "large"])
 def test_wide_write_and_the_updates_of_its_keys_both_progress(layout):
     keys = [f"{side}{number:02}" for side in "az" for number in range(12)]
@@ -211,6 +212,7 @@ def test_attempt_that_outlasts_any_turn_holds_up_no_write():
     simulate(main, nodes=1)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("exists", [False, True])
 def test_sums_that_the_client_computes_are_read_in_batches(exists, monkeypatch):
     monkeypatch.setattr("argosy.txn.client.commit.plan.SENT_ADDS_MAX", 10)

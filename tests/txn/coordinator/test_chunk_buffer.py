@@ -47,6 +47,7 @@ def test_commit_with_missing_or_unordered_chunks_is_refused():
     assert not harness.network.sent
 
 
+@pytest.mark.long
 def test_chunks_exceeding_the_key_count_limit_are_refused():
     """Each message is within the limit on its own, so only the total can be rejected."""
     keys = [b"\x10%06d" % index for index in range(TRANSACTION_KEYS_MAX + 1)]

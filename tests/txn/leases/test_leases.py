@@ -134,7 +134,7 @@ def test_a_renewal_after_a_checkpoint_holds_under_the_next_leader(cluster, db):
     assert "a" in db
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.sampled(every=8)
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("scenario", deadline_scenarios.SCENARIOS)

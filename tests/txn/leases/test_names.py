@@ -99,6 +99,7 @@ def test_keeping_takes_one_request_and_one_entry(cluster, db, ttl):
     assert (db["a"], named_lease(db, b"a")) == (b"4", lease_id)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("size", [0, 256, 257, 100_000])
 @pytest.mark.parametrize("key", [b"a", b"k" * KEY_BYTES_MAX], ids=["short", "longest"])
 def test_a_long_value_stays_in_the_cluster_when_its_ttl_changes(db, monkeypatch, key, size):

@@ -37,7 +37,7 @@ def shop(cluster, admin):
         yield pg
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=4)
 @pytest.mark.extended
 @pytest.mark.parametrize(
     "remedy", ["DELETE FROM t WHERE id > 9", "TRUNCATE t", "ALTER DATABASE shop RESET argosy.size_limit"]
@@ -135,8 +135,7 @@ def test_rights_and_limits_change_on_full_disks(cluster, admin):
     assert admin("SELECT tableowner FROM pg_tables WHERE tablename = 't'") == [("ann",)]
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize(("rows", "width"), [(300, 100_000), (20_000, 200)])
 def test_sizes_are_close_for_wide_and_narrow_rows(tmp_path, rows, width):
     with argosy.open(tmp_path / "data") as db, connect(db, "argosy") as pg:

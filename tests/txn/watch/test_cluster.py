@@ -91,7 +91,7 @@ def test_deeply_overlapping_spans_share_a_tracker(cluster):
     assert totals(cluster).trackers == WatchLimits().overlap + 1
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_idle_watches_wake_no_group_and_are_freed(cluster):
     db = cluster.database
     cluster.split("500")

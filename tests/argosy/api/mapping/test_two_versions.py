@@ -87,6 +87,7 @@ def run_model(folder, monkeypatch, seed, codec, rounds):
         Model(db, folder, seed, codec).run(rounds)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("codec", CODECS)
 @pytest.mark.parametrize("seed", [0, *(pytest.param(each, marks=pytest.mark.long) for each in range(1, 8))])
 def test_no_value_is_changed_or_lost(tmp_path, monkeypatch, seed, codec):

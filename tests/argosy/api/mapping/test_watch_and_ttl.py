@@ -97,6 +97,7 @@ def about(seconds):
     return pytest.approx(seconds, rel=0.1)
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("in_transaction", [False, True])
 def test_the_ttl_of_an_item_is_read_kept_set_and_removed(in_transaction):
     def change(owner):

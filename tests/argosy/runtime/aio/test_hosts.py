@@ -104,6 +104,7 @@ async def test_other_loops_can_neither_use_nor_close_the_database(opener):
         assert await db.get("a") is None
 
 
+@pytest.mark.sampled(every=3)
 @with_each_fork
 @on_each_loop
 async def test_forked_child_gets_an_error_and_does_not_disturb_its_parent(opener, fork):

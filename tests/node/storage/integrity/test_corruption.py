@@ -84,6 +84,7 @@ def clear_failure(state: StateStore) -> StateStore:
     return state
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.extended
 @pytest.mark.parametrize("damage", DAMAGE)
 def test_damage_before_startup_is_never_served(path, open_store, value, damage):
@@ -99,6 +100,7 @@ def test_damage_before_startup_is_never_served(path, open_store, value, damage):
         state.get(prefix(2), SUFFIX)
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.extended
 @pytest.mark.parametrize("mask", [1, 2, 4, 0x10, 0x40])
 def test_key_corrupted_at_run_time_hides_no_row(path, open_store, value, mask):
@@ -111,6 +113,7 @@ def test_key_corrupted_at_run_time_hides_no_row(path, open_store, value, mask):
             read(clear_failure(state))
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("shift", [-6, 6])
 def test_corrupt_separator_key_hides_no_row(path, open_store, shift):
     state = open_store()
@@ -121,6 +124,7 @@ def test_corrupt_separator_key_hides_no_row(path, open_store, shift):
     assert inspect_state(path).lost.spans() == []
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("damage", DAMAGE)
 def test_scrub_finds_damage_in_previously_verified_rows(path, open_store, damage):
     state = open_store()
@@ -133,6 +137,7 @@ def test_scrub_finds_damage_in_previously_verified_rows(path, open_store, damage
     assert [type(each) for each in open_store.events] == [DiskFailed]
 
 
+@pytest.mark.sampled(every=2)
 def test_large_snapshot_with_a_lost_row_is_not_exported(path, open_store, monkeypatch):
     monkeypatch.setattr("argosy.node.storage.state.store.export_inline", no_inline_export)
     corruption.lose_row(path, VICTIM)

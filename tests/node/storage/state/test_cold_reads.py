@@ -110,7 +110,7 @@ def test_adjacent_segments_are_confirmed_in_growing_runs_that_stop_at_damage(pat
     assert bool(unconfirmed) == is_damaged
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.sampled(every=6)
 @pytest.mark.parametrize("number", [1_000, 4_000, 6_200, 7_200])
 def test_nothing_is_confirmed_that_the_full_check_rejects(path, number):
     if number > 7_000:
@@ -159,7 +159,7 @@ def test_first_pass_stops_the_node_at_damage(state, path, damage):
     assert state._verified.containing(prefix(4_000)) is None
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=10)
 @pytest.mark.extended
 @pytest.mark.parametrize("event", ["nothing", "unfinished pass", "crash", "later crash", "damage", "copy", "boot"])
 def test_store_stays_verified_only_across_a_clean_stop(path, tmp_path, monkeypatch, event):

@@ -89,6 +89,7 @@ def test_small_and_random_values_stay_plain_even_if_they_look_compressed(stores)
     assert stores[1].get_many(list(values), b"\1") == list(values.values())
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("padding", [0, 600])
 def test_replicas_agree_on_rows_sizes_limits_and_digests(stores, padding):
     rng = Random(padding)

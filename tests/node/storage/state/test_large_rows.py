@@ -56,6 +56,7 @@ def store_histories(state, histories):
     return sum(len(part) for row in rows for part in row)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("padding", [0, 600])
 def test_cut_and_whole_reads_agree_with_a_model(state, padding):
     state.header_check = lambda prefix, suffix, value: True  # These rows are not those of a range.
@@ -95,6 +96,7 @@ def test_cut_and_whole_reads_agree_with_a_model(state, padding):
     assert cut_count > 100
 
 
+@pytest.mark.sampled(every=2)
 def test_work_on_keys_reads_few_values(state, checked_sizes):
     keys = [b"\x10%02d" % number for number in range(40)]
     store_histories(state, dict.fromkeys(keys, (LARGE,)) | {b"\x10history": [LARGE] * 60})
@@ -113,6 +115,7 @@ def test_work_on_keys_reads_few_values(state, checked_sizes):
         assert sum(checked_sizes) < 12 * LARGE
 
 
+@pytest.mark.sampled(every=2)
 def test_collecting_row_by_row_reads_no_deleted_row_again(state, checked_sizes):
     store_histories(state, {b"\x10history": [LARGE] * 60})
     costs = []
@@ -138,6 +141,7 @@ VERSION = version_suffix(1), bytes(17)
 INTENT = INTENT_SUFFIX, bytes(47)
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     ("row", "offset", "bits"),
     [
@@ -167,6 +171,7 @@ def test_a_cut_row_with_an_impossible_header_is_damage(state, tmp_path, row, off
 SMALL_KEYS = {b"\x10m%04d" % number: [500, 500] for number in range(5_000)}
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("uses_digests", [True, False])
 @pytest.mark.parametrize(
     ("histories", "lowest", "highest"),

@@ -173,7 +173,7 @@ def test_damage_is_never_served_and_is_located_and_repaired(path, kind):
     assert all(lost.containing(row[0] + row[1]) for row in missing)
 
 
-@pytest.mark.sampled(every=11)
+@pytest.mark.sampled(every=22)
 @pytest.mark.extended
 @pytest.mark.parametrize("kind", ["value", "chunk", "node id", "marker"])
 @pytest.mark.parametrize("read", ["get", "forward", "reverse"])

@@ -35,8 +35,7 @@ def test_small_memtable_is_flushed_without_waiting_for_a_timer(state, rows, size
     assert wait_for(state, StateFlushed) == [StateFlushed(((1, 1),))]
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("has_room", [True, False])
 def test_snapshot_stays_out_of_memory_if_the_disk_has_room_and_survives_the_writer(state, monkeypatch, has_room):
     monkeypatch.setattr(chunk_file, "FREE_BYTES_MIN", 0 if has_room else 1 << 62)

@@ -75,6 +75,7 @@ def test_many_rows_are_written_and_deleted_among_others(state: StateStore) -> No
             state.wait_flushed()
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("step", [1, 2, 50])
 def test_heads_are_those_of_the_first_rows(state: StateStore, step: int) -> None:
     prefixes = [b"k%04d" % number for number in range(1_000)]

@@ -105,6 +105,7 @@ def test_an_idle_node_stores_no_periods_and_a_full_disk_stops_no_reads(monkeypat
             cluster.run_for(timeline.STORE_INTERVAL_SECONDS)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("restart", ["never", "before the step", "after the step"])
 def test_a_time_of_day_has_no_later_writes_after_the_clock_is_set_back(restart):
     with argosy.testing.cluster(nodes=1, seed=1, network="random") as cluster:
@@ -261,8 +262,7 @@ def value_at(cluster, at):
         return past.get("key")
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("event", ["restart", "election"])
 def test_a_step_back_of_an_idle_cluster_outlasts_its_leader(event):
     with idle_cluster(3) as (cluster, machines):
@@ -296,7 +296,7 @@ def test_times_of_day_after_a_step_back_of_unknown_size_are_refused(nodes, idle_
         assert value_at(cluster, timedelta(seconds=1)) is None
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("correction", ["before a restart", "after a restart", "by an election"])
 @pytest.mark.usefixtures("calm_network")  # A latency spike could depose the leader whose clock is wrong.
 def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
@@ -322,6 +322,7 @@ def test_an_age_has_no_later_writes_after_a_step_back_is_corrected(correction):
         assert value_at(cluster, timedelta(seconds=cluster.now - wanted)) == b"kept"
 
 
+@pytest.mark.long
 def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
     with idle_cluster(3) as (cluster, machines):
         leader = lasting_pd_leader(cluster, machines)
@@ -338,8 +339,7 @@ def test_a_new_leader_allows_for_a_step_back_that_it_measured_as_a_follower():
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 16, UTC)) is None
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("followers_restart", [False, True])
 def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restart):
     with idle_cluster(3) as (cluster, machines):
@@ -367,8 +367,7 @@ def test_a_constant_difference_between_clocks_causes_no_refusal(followers_restar
         assert value_at(cluster, datetime.fromtimestamp(cluster.now - 1, UTC)) is None
 
 
-@pytest.mark.sampled(every=4)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("skew", [-40, 0, 8, 40])
 def test_an_age_allows_for_the_clock_of_a_new_leader(skew, calm_network):
     with idle_cluster(3) as (cluster, machines):

@@ -60,6 +60,7 @@ def test_range_shrinking_on_departing_nodes_keeps_a_responsive_voter() -> None:
 EVENTS = st.tuples(st.sampled_from(("dies", "returns", "draining", "up", "removed", "silent")), st.integers(1, 12))
 
 
+@pytest.mark.long
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(
     st.lists(st.sampled_from(("", "", "a", "b", "c", "d")), min_size=5, max_size=12),

@@ -54,6 +54,7 @@ def test_idle_round_cost_is_independent_of_range_count(size: int) -> None:
     )
 
 
+@pytest.mark.long
 def test_idle_round_cost_is_independent_of_range_count_during_drain() -> None:
     def cost(ranges: int) -> int:
         harness = stable_cluster(ranges, 12 << 20)

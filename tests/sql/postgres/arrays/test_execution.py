@@ -116,6 +116,7 @@ def test_copy_reads_and_writes_arrays(pg):
     assert pg.answer("COPY t TO STDOUT").data == data
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "text",
     [

@@ -62,6 +62,7 @@ def race(cluster, monkeypatch):
     return race
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("keys", [8, 1_000], ids=["large", "slow"])
 @pytest.mark.parametrize(
     ("large", "small"), [(ADD_CHILDREN, UPDATE), ("DELETE FROM t WHERE v = 0", INSERT_FAMILY)], ids=["load", "delete"]
@@ -73,6 +74,7 @@ def test_read_committed_commits_beside_steady_writers_and_an_idle_one(limited, r
     assert both.send("c", "COMMIT") == "COMMIT"
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("large", "small"),
     [
@@ -88,6 +90,7 @@ def test_a_serializable_block_commits_beside_steady_writers(limited, race, large
     assert race(limited(), f"{SERIALIZABLE}; {large}; COMMIT", small) == "COMMIT"
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize(("large", "tag"), [("UPDATE t SET v = v + 1", "UPDATE 32"), (ADD_CHILDREN, "INSERT 0 30")])
 def test_without_firm_locks_the_retry_has_barriers_even_after_the_deadline(limited, race, large, tag):
     both = limited(postgres_defaults=False)

@@ -10,6 +10,7 @@ from argosy.sql.session.transactions import attempts
 from tests.sql.support.postgres_client import simple_query
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @pytest.mark.parametrize("change", ["ADD extra int DEFAULT 7", "DROP name", "ALTER v TYPE numeric(4, 1)"])
 @pytest.mark.parametrize("text", ["COPY t TO STDOUT", "SELECT * FROM t WHERE v = '10'"])

@@ -32,6 +32,7 @@ b: => 23505""",
     )
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.extended
 @in_small_batches
 @pytest.mark.parametrize("room", [0, 1_000])
@@ -50,6 +51,7 @@ c: SELECT count(*) FROM t JOIN child USING (id) => 98""",
     )
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("keys", [1, 1_000], ids=["logged", "recorded"])
 @pytest.mark.parametrize("level", LEVELS[::2])
 @pytest.mark.parametrize(
@@ -136,6 +138,7 @@ a: UPDATE t SET v = v + 1 => waits""",
     assert len(runs) == 1
 
 
+@pytest.mark.sampled(every=2)
 @in_small_batches
 @pytest.mark.parametrize("text", ["UPDATE t SET v = v + 1", "SELECT id FROM t FOR UPDATE"])
 def test_a_third_run_keeps_writers_out_only_until_it_ends(limited, cluster, batch_size, monkeypatch, text):
@@ -162,6 +165,7 @@ a: COMMIT => COMMIT""",
     assert 1 in prefix_counts
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("delay", [0.0, 1.5], ids=["at once", "after the first has the table"])
 @pytest.mark.parametrize("level", LEVELS)
 def test_two_copies_into_an_empty_table_both_commit(limited, cluster, level, delay):

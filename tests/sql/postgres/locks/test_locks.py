@@ -34,6 +34,7 @@ def test_serializable_without_postgres_defaults(connect, script):
     run_script(connect(postgres_defaults=False), script)
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("lock", ["SELECT v FROM t FOR UPDATE", "LOCK TABLE t"])
 @pytest.mark.parametrize(
     ("setting", "seconds"),
@@ -66,6 +67,7 @@ def test_without_postgres_defaults_a_lock_timeout_of_zero_is_no_limit(connect):
     assert (both.send("a", "COMMIT"), both.outcome("b")) == ("COMMIT", "LOCK TABLE")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("first", "second"),
     [
@@ -171,6 +173,7 @@ END $f$
 """
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     "query",
     [

@@ -11,6 +11,7 @@ LEVELS = ("READ COMMITTED", "REPEATABLE READ")
 pytestmark = pytest.mark.parametrize("level", LEVELS)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "build",
     [
@@ -32,6 +33,7 @@ b: SELECT id FROM t WHERE v IN (10, 11, 30) ORDER BY v => 1;3"""
     run_script(connect(), script)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("is_large", [False, True])
 def test_new_writers_pass_a_build_that_waits_for_long(connect, cluster, level, is_large):
     both = connect()
@@ -61,6 +63,7 @@ b: SELECT id, v FROM t WHERE v < 20 => 1|11"""
     run_script(connect(), script)
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("nested", ["", "INSERT INTO child VALUES (1);"])
 def test_a_statement_that_began_before_a_build_maintains_the_index(connect, level, nested):
     """The WITH query runs before the write locks its table."""
@@ -78,7 +81,7 @@ b: SELECT id FROM t WHERE v = 30 => 3"""
     run_script(connect(), script)
 
 
-@pytest.mark.sampled(every=5)
+@pytest.mark.sampled(every=10)
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("build", "outcome"),

@@ -43,6 +43,7 @@ CREATE FUNCTION number() RETURNS int LANGUAGE sql AS 'SELECT n FROM counter FOR 
 """
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize("level", ["SERIALIZABLE", "READ COMMITTED; CREATE TEMP TABLE x (i int)"])
 @pytest.mark.parametrize(
     "change", ["ALTER TABLE invoice ALTER amount TYPE numeric", "CREATE INDEX ON invoice (amount)"]

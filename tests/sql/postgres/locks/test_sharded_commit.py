@@ -56,6 +56,7 @@ def test_commit_checks_the_keys_of_lost_locks(both, cluster, text, rival, outcom
     assert both.send("a", "COMMIT") == outcome
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("text", [BOTH_ROWS, ADD_CHILD])
 @pytest.mark.parametrize(
     ("follower", "outcome"),

@@ -31,6 +31,7 @@ CELLS = ("'12'", "12", "-1.5", "true", "'abcdef'", "'2020-01-02 03:04'", "'today
 TYPES = ("smallint", "numeric(4, 1)", "real", "boolean", "varchar(4)", "char(6)", "timestamptz", "date", "jsonb")
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("kind", TYPES)
 def test_a_long_values_list_is_converted_like_a_short_one(pg, monkeypatch, kind):
     pg(f"SET TIME ZONE 'Asia/Tokyo'; CREATE TABLE t (v {kind}, other int DEFAULT 3)")

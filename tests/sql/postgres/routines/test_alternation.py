@@ -18,6 +18,7 @@ CREATE TABLE t (id int PRIMARY KEY, seen text DEFAULT current_setting('app.n'), 
 NOTE = "PERFORM set_config('app.n', NEW.id::text, false); RETURN NEW"
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize("batch_size", [2], indirect=True)
 @pytest.mark.parametrize("section", SECTIONS, ids=lambda each: each.partition("\n")[0])
 def test_size_of_a_batch_changes_no_answer(pg, batch_size, section):

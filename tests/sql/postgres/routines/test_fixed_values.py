@@ -121,6 +121,7 @@ def test_setting_bounds_an_index_beside_a_volatile_function_that_keeps_it(pg):
         assert keys < 10, output
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "step",
     [

@@ -25,6 +25,7 @@ def visit(either):
     return visit
 
 
+@pytest.mark.sampled(every=7)
 @pytest.mark.parametrize(
     "body",
     [
@@ -45,6 +46,7 @@ def test_loop_sees_each_row_once_whatever_its_body_does(visit, body):
     assert visit(QUEUE.replace("'new'", "wanted"), body) == ALL
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize(
     ("query", "expected"),
     [

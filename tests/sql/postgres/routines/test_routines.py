@@ -159,6 +159,7 @@ def test_texts_name_their_functions_with_the_schema_for_pg_dump(pg):
     assert trigger.endswith("WHEN (public.shout(NEW.s) > '') EXECUTE FUNCTION public.note()")
 
 
+@pytest.mark.sampled(every=2)
 def test_after_triggers_get_every_row_of_a_statement_that_spills(either, monkeypatch):
     either(f"{AUDITED} CREATE TRIGGER later AFTER INSERT OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION note()")
     monkeypatch.setattr(either.engine.database, "limits", MemoryLimits(keys=16))

@@ -173,6 +173,7 @@ def test_the_other_dialect_takes_a_schema_in_front_of_a_column(pg, run):
 NUMBER = "number text DEFAULT 'N' || currval('t_id_seq')"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     "definition",
     [

@@ -53,6 +53,7 @@ def state(pg, run):
     return state_of_index
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("definition", "clauses"),
     [
@@ -74,6 +75,7 @@ def test_first_statement_checks_a_small_index_and_uses_it(pg, state, definition,
     assert state() == "ready"
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("key", "expected"),
     [

@@ -196,6 +196,7 @@ def test_a_generated_column_depends_only_on_the_stored_row(account):
     assert first == account.value("UPDATE account SET p = p RETURNING rest")
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("dividend", "statement", "stored"),
     [
@@ -242,6 +243,7 @@ CANCELLING = [
 ]
 
 
+@pytest.mark.sampled(every=5)
 @pytest.mark.parametrize("value", CANCELLING)
 @pytest.mark.parametrize(
     ("dialect", "third"), [("run", "1 / 3.0"), ("run", "CAST(1 AS NUMERIC) / 3"), ("pg", "0." + "3" * 36)]

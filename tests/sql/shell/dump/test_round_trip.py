@@ -187,6 +187,7 @@ def test_wide_rows_stay_within_the_statement_limits(shell):
     assert assert_round_trip(shell).count('INSERT INTO "t" VALUES') == 2
 
 
+@pytest.mark.long
 def test_long_keys_in_many_indexes_stay_within_the_transaction_limits(shell):
     write(shell, f"CREATE TABLE t (k TEXT PRIMARY KEY{', UNIQUE (k)' * INDEXES_MAX})")
     for start in (0, 107):
@@ -195,6 +196,7 @@ def test_long_keys_in_many_indexes_stay_within_the_transaction_limits(shell):
     assert_round_trip(shell)
 
 
+@pytest.mark.long
 def test_index_keeps_its_position_and_may_share_its_name_with_a_check(shell):
     write(shell, "CREATE TABLE t (k INTEGER PRIMARY KEY, v INTEGER UNIQUE, CONSTRAINT same CHECK (k > 0))")
     for index in ("UNIQUE INDEX same", "INDEX plain", "UNIQUE INDEX last"):

@@ -46,6 +46,7 @@ def timed(cluster, function):
     return function(), cluster.now - started
 
 
+@pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("reverse", [False, True])
 def test_full_scan_is_ordered_faster_and_reads_no_page_twice(cluster, pages, monkeypatch, reverse):
     rows, seconds = timed(cluster, lambda: list(cluster.database.scan(reverse=reverse)))
@@ -58,6 +59,7 @@ def test_full_scan_is_ordered_faster_and_reads_no_page_twice(cluster, pages, mon
     assert page_count == len(pages) and seconds < 0.7 * sequential_seconds
 
 
+@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(("taken", "allowed"), [(1, 1), (2, 3), (10, 17), (52, 78)])
 def test_abandoned_scan_has_read_little_in_vain(cluster, pages, taken, allowed):
     rows = cluster.database.scan()
@@ -138,8 +140,7 @@ class LongScanWorkload(Workload):
             raise Violation(f"a scan returned {rows}")
 
 
-@pytest.mark.sampled(every=2)
-@pytest.mark.extended
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(2))
 def test_scans_are_complete_and_ordered_under_faults(pages, seed):
     totals = Simulation(seed, LongScanWorkload, 10.0).run().totals()

@@ -11,14 +11,14 @@ PYTEST := -m pytest --disable-plugin-autoload -p xdist -p pytest_trio.plugin -p 
 SOURCES := argosy bench sql_lite_frontend txn ranges node examples
 
 .PHONY: help demo test test-all check fix docs bench wheel lock release-check release-figures clean
-.PHONY: check-format check-lint check-types check-layers check-tidy ci-extended ci-sharded ci-compiled
+.PHONY: check-format check-lint check-types check-layers check-tidy ci-collect ci-sharded ci-compiled
 .DEFAULT_GOAL := help
 
 help:
 	@echo "make help             List these targets."
 	@echo "make demo             Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
-	@echo "make test             Run the quick tests (about 4 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all         Run the quick and the extended tests (about 18 minutes)."
+	@echo "make test             Run the quick tests (about 3 minutes). TESTS=path runs that path's tests instead."
+	@echo "make test-all         Run the quick and the extended tests (about 13 minutes)."
 	@echo "make check            Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix              Format the code and apply automatic lint fixes."
 	@echo "make docs             Build the manual as a searchable site in build/site. Broken links fail the build."
@@ -93,8 +93,10 @@ wheel: $(WITH)-compile
 	@ls dist/*.whl
 
 # The next three targets are parts of .ci/run.
-ci-extended: $(WITH)-test
-	$(RUN_TESTS) --tier extended --durations 10
+# This one fills the caches of bytecode and of Hypothesis, which each worker would otherwise fill at the same time.
+# The run of the tests reports any error.
+ci-collect: $(WITH)-test
+	$(BIN)/python $(PYTEST) --collect-only >/dev/null || true
 
 # The commit chooses the share, so a second run of it tests the same.
 ci-sharded: $(WITH)-test
@@ -103,9 +105,10 @@ ci-sharded: $(WITH)-test
 # This builds in a copy of the source, so that it can run beside the other tests.
 ci-compiled: $(WITH)-test
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && mkdir "$$directory/source" && \
-		cp -R $(SOURCES) pyproject.toml README.md LICENSE "$$directory/source" && cp -R tests pyproject.toml "$$directory" && \
+		tar -cf - --exclude __pycache__ $(SOURCES) pyproject.toml README.md LICENSE | tar -xf - -C "$$directory/source" && \
+		tar -cf - --exclude __pycache__ tests pyproject.toml | tar -xf - -C "$$directory" && \
 		$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --target "$$directory" \
-			--config-settings compile=yes --config-settings optimize=0 "$$directory/source" && \
+			--no-compile --config-settings compile=yes --config-settings optimize=0 "$$directory/source" && \
 		cd "$$directory" && export PYTHONPATH="$$directory" && \
 		$(abspath $(BIN))/python -c 'from argosy.bench.results.environment import IS_COMPILED; assert IS_COMPILED' && \
 		$(abspath $(BIN))/python -m pytest tests/live/test_checked_workloads.py

@@ -114,7 +114,7 @@ def checks(is_full: bool = False) -> list[Step]:
     ]
     return [
         Step("test", "make test", programs=TEST_PROGRAMS),
-        Step("test-extended", "make ci-extended", programs=TEST_PROGRAMS),
+        Step("test-extended", f"python {PYTEST} --tier extended --durations 10", programs=TEST_PROGRAMS),
         Step("test-oldest", oldest, programs=(*TEST_PROGRAMS, "micromamba")),
         sized("test-long", f"python {PYTEST} --tier long --durations 20", "-m 'not longest'", TEST_PROGRAMS),
         _test_compiled(is_full),

@@ -64,7 +64,7 @@ def _parse(arguments: list[str]) -> argparse.Namespace:
         default=2,
         help="Depart this often in a schedule, and once less in a group of shapes.",
     )
-    parser.add_argument("--every", type=int, default=1, help="With one departure, run one in so many shapes.")
+    parser.add_argument("--every", type=int, default=1, help="With one departure, run one in so many schedules.")
     parser.add_argument("--minutes", type=float, default=10.0, help="Limit the time for two departures.")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="Use this many processes for two departures.")
     parser.add_argument("--progress", type=Path, default=ROOT / "build/explore.json", help="Resume from this file.")

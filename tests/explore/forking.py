@@ -81,7 +81,7 @@ def run(name: str, schedule: Schedule = (), branches: Sequence[Departure] = ()) 
 
 
 def explore_once(name: str, every: int = 1) -> int:
-    """Run a scenario's calm schedule and all with one departure. Returns their number, or raises `Failure`.
+    """Run a scenario's calm schedule and one in `every` with one departure. Returns their number, or raises `Failure`.
 
     For a group of shapes, it runs only the calm schedule of one in `every` shapes.
     """
@@ -90,7 +90,7 @@ def explore_once(name: str, every: int = 1) -> int:
         for each in sample:
             run(each)
         return len(sample)
-    departures = list(next_departures(run(name), (), is_last=True))
+    departures = list(next_departures(run(name), (), is_last=True))[::every]
     run(name, (), departures)
     return 1 + len(departures)
 

@@ -31,9 +31,14 @@ def explore(*arguments, program=("-m", "tests.explore"), status=0):
     return process
 
 
-@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding", "shapes"])
-def test_nothing_fails_within_the_bounds(group):
-    explore("--only", group, "--departures", "1", "--every", "7")
+@pytest.mark.parametrize("every", ["11", pytest.param("1", marks=pytest.mark.long)])
+@pytest.mark.parametrize("group", ["plain", "locked", "narrow", "adding"])
+def test_nothing_fails_within_the_bounds(group, every):
+    explore("--only", group, "--departures", "1", "--every", every)
+
+
+def test_some_shapes_of_each_group_pass():
+    explore("--only", "shapes", "--departures", "1", "--every", "37")
 
 
 @pytest.mark.parametrize(

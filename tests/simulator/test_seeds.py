@@ -1,6 +1,6 @@
 """Fixed seeds of the whole cluster under faults. A failure prints its replay command.
 
-`make test-all` runs one seed of each workload, and `pytest --tier long` the rest. For more, run
+`make test-all` runs one seed of some workloads, and `pytest --tier long` the rest. For more, run
 `python -m tests.simulator.soak` or `python -m tests.simulator --seed 1000 --count 500 --workload lists`.
 """
 
@@ -49,7 +49,8 @@ SEEDS_OF = dict.fromkeys(("bank", "counters", "cycle", "followers", "lists", "re
     "sql-watch": 2,
 }
 SLOWEST = ("queues", *sorted(each for each in WORKLOADS if each.startswith("sql")))
-QUICK = ("bank", "lists", "registers", "sql", "sql-rows")
+QUICK = ("bank", "lists", "registers", "sql")
+EXTENDED = ("backups", "crowd", "etcd", "queues", "sql-rows", "sql-schema", "turns", "watches")
 SHORT_SECONDS = 10.0
 # Their long transactions commit rarely under heavy faults, above all on slow disks.
 SECONDS_OF = dict.fromkeys(("sql-code", "sql-mixed", "sql-triggers"), 3 * DEFAULT_SECONDS)
@@ -64,7 +65,9 @@ def run(config, record_totals):
 
 
 def tier(workload):
-    return pytest.mark.quick if workload in QUICK else pytest.mark.extended
+    if workload in QUICK:
+        return pytest.mark.quick
+    return pytest.mark.extended if workload in EXTENDED else pytest.mark.long
 
 
 @pytest.mark.parametrize(
@@ -145,7 +148,7 @@ def test_history_does_not_depend_on_the_hash_seed(workloads):
         assert first.count(b" \xe2\x86\x92 ") > 500, "the trace contains the messages"
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_other_allocations_do_not_move_the_collections_of_cycles():
     """With tiny limits, SQL's statements depend on when Python's collector frees their predecessors' memory."""
 

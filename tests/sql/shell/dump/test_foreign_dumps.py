@@ -1,34 +1,22 @@
 """Tests that the dumps of PostgreSQL and SQLite load unchanged, and of the statements that scripts adapt."""
 
-import io
 import re
 import sqlite3
 from contextlib import closing
 from decimal import Decimal
-from pathlib import Path
 
 import pytest
 
 import argosy
 from argosy.sql.base.datatypes.registry import to_text
 from argosy.sql.base.errors import SqlError
-from argosy.sql.shell.script import run_script
-
-FIXTURES = Path(__file__).parent / "fixtures"
+from tests.sql.shell.dump.loading import FIXTURES, load, sqlite_dump
 
 
 @pytest.fixture
 def database(tmp_path):
     with argosy.open(tmp_path / "one") as opened:
         yield opened
-
-
-def load(shell, content, keep_going=False):
-    """Run a script as `-f` does, and return whether it succeeded and what it printed to standard error."""
-    content = content if isinstance(content, bytes) else content.encode()
-    before = len(shell.screen.err.getvalue())
-    succeeded = run_script(shell, io.TextIOWrapper(io.BytesIO(content), "utf-8-sig", newline=""), "dump", keep_going)
-    return succeeded, shell.screen.err.getvalue()[before:]
 
 
 def state_of(shell, statement):
@@ -212,12 +200,9 @@ SQLITE_OUTPUTS = [
     "CAST(s AS VARCHAR(2)) AS a, CAST(i / 4.0 AS DECIMAL(5, 1)) AS b, CAST(CAST(r AS INT) AS REAL) AS c",
     "round(i) / 2 AS a, round(r / 3, 1) AS b, 10 / i AS c, r % 2 AS d, 1 + 3 * -r % (i + 0.5) AS e, i / 2 / i AS f",
     "CAST((SELECT r FROM t WHERE k = 2) AS INTEGER) AS a, CAST(coalesce(b, 0) AS INTEGER) AS b, s || -i AS c",
+    "s || t.b, s || (i > 0), 2 * i || 1, coalesce(r, 1) / 2, json_object('a', b, 'b', i > 0), d <= '2024-01'",
     "typeof(random()) AS a, round(i + 10, -1) AS c, (SELECT count(*) FROM t WHERE s LIKE 'SM%') AS b",
 ]
-
-
-def sqlite_dump(source):
-    return "PRAGMA foreign_keys=OFF;\n" + "\n".join(source.iterdump())
 
 
 def test_definitions_of_sqlite_keep_their_meaning(shell):
@@ -251,9 +236,15 @@ CHANGED_OUTPUTS = [
     "d + 1",
     "max(d) - min(d)",
     "date(s) + 1",
-    "s || t.b",
-    "s || (i > 0)",
-    "2 * i || 1",
+    "date(s, 'floor')",
+    "d > '2024'",
+    "s = (SELECT x FROM later)",
+    "soundex(s)",
+    "printf('%,d', i)",
+    "s COLLATE RTRIM = p",
+    "max(r, i) / 2",
+    "json_array(json_extract(s, '$.a'))",
+    pytest.param("coalesce(r, 1)" + " / i" * 40, id="exponential"),
 ]
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 
 from argosy.node.base.coroutine import Coro
-from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID
 from argosy.sql.base.datatypes.builtin.bits import Bit
 from argosy.sql.base.datatypes.builtin.integers import OID_ALIASES, REGCLASS
 from argosy.sql.base.datatypes.user_types import has_regclass
@@ -24,7 +23,7 @@ from argosy.sql.storage.key_encoding import (
     table_key,
     view_key,
 )
-from argosy.sql.storage.privileges import database_id_of
+from argosy.sql.storage.privileges import database_id_of, refuse_template
 from argosy.sql.storage.transaction import loading_of
 from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.txn.client.transaction import KvTransaction
@@ -133,6 +132,5 @@ def mark_dropped(prefix: bytes, transaction: KvTransaction) -> None:
 
 def bump_catalog_version(transaction: KvTransaction, rng: Rng) -> None:
     """Write a new catalog version. Raises 25006 in a template."""
-    if database_id_of(transaction) == TEMPLATE_DATABASE_ID:
-        raise SqlError("25006", "a template database cannot be changed", hint="connect to another database")
+    refuse_template(database_id_of(transaction))
     transaction.put(VERSION_KEY, new_version(rng))

@@ -7,7 +7,7 @@ from typing import Final, Protocol
 from argosy.node.base.codec import encode
 from argosy.node.base.coroutine import Coro
 from argosy.ranges.base.keys import SQL_SPACE
-from argosy.ranges.base.sql_layout import split_catalog_key
+from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID, split_catalog_key
 from argosy.ranges.placement.protocol.access import AccessRules, User
 from argosy.sql.base.datatypes.keys import encode_integer
 from argosy.sql.base.errors import SqlError
@@ -55,6 +55,12 @@ def record_key(database_id: int, object_id: int) -> bytes:
     return PRIVILEGES_PREFIX + encode_integer(database_id) + encode_integer(object_id)
 
 
+def refuse_template(database_id: int) -> None:
+    """Raise 25006 if a database that is about to be changed is a template."""
+    if database_id == TEMPLATE_DATABASE_ID:
+        raise SqlError("25006", "a template database cannot be changed", hint="use another database")
+
+
 class RecordStore:
     """The records of any one database, as a transaction reads and writes them."""
 
@@ -72,7 +78,8 @@ class RecordStore:
         return None if stored is None else p.decode_record(stored)
 
     def put(self, record: Record) -> None:
-        """Write a record, and a new catalog version."""
+        """Write a record, and a new catalog version. Raises 25006 for a template."""
+        refuse_template(self.database_id)
         self.transaction.put(self.key(record.id), encode(record))
         self.transaction.put(p.version_key(self.database_id), new_version(self.transaction.database.router.rng))
 

@@ -28,6 +28,7 @@ from argosy.sql.storage.databases import (
     missing_database,
 )
 from argosy.sql.storage.login_settings import change_database_setting, change_size_limit
+from argosy.sql.storage.privileges import refuse_template
 from argosy.sql.storage.unpublished.leases import allow_on_full_disk
 from argosy.sql.system.functions.session import parse_size
 from argosy.txn.client.revalidation import ALL_KEYS
@@ -72,6 +73,7 @@ def alter_database(statement: AlterDatabase, backend: Backend, state: Transactio
     ids |= yield from created_databases(state.transaction)
     if name not in ids:
         raise missing_database(name)
+    refuse_template(ids[name])
     yield from require_database_owner(state, name)
     if setting in ("role", "session_authorization") or setting.startswith("transaction_"):
         raise SqlError("0A000", f"ALTER DATABASE cannot set {setting}", hint="set it in the session instead")

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 
 from argosy.node.base.coroutine import Coro, Sleep
+from argosy.ranges.base.sql_layout import TEMPLATE_DATABASE_ID
 from argosy.sql.base.errors import SqlError
 from argosy.sql.executor.privileges import is_limited, read_access
 from argosy.sql.executor.transaction_state import TransactionState
@@ -193,7 +194,7 @@ def release_owned(context: SchemaContext, statement: privileges.ReleaseOwned) ->
     if access.role_id in roles and not access.is_limited:
         roles.add(p.NO_OWNER)
     own = objects.own_store(context)
-    if not access.is_limited:
+    if not access.is_limited and own.database_id != TEMPLATE_DATABASE_ID:
         yield from objects.manage(own)
     for database_id in (DEFAULT_DATABASE_ID, *(yield from created_databases(state.transaction)).values()):
         store = RecordStore(state.transaction, database_id)

@@ -53,6 +53,25 @@ def test_a_template_takes_no_writes_but_serves_to_create_databases_and_users(db,
     assert run(db, name, "DROP DATABASE shop", "SELECT count(*) FROM pg_database WHERE datname = 'shop'") == [(0,)]
 
 
+def test_a_template_takes_no_settings_or_grants_but_serves_to_change_other_databases(db):
+    run(db, "template1", "CREATE USER ann", "CREATE DATABASE shop", "SELECT 1")
+    for statement in (
+        "ALTER DATABASE {} SET TimeZone = 'Asia/Tokyo'",
+        "ALTER DATABASE {} SET argosy.size_limit = '1GB'",
+        "GRANT CREATE ON DATABASE {} TO ann",
+        "REVOKE CONNECT ON DATABASE {} FROM PUBLIC",
+        "ALTER DATABASE {} OWNER TO ann",
+        "GRANT CREATE ON SCHEMA public TO ann",
+        "ALTER SCHEMA public OWNER TO ann",
+        "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO ann",
+    ):
+        with pytest.raises(dbapi.Error, match="25006"):
+            run(db, "template1", statement.format("template1"))
+        if "{}" in statement:
+            run(db, "template1", statement.format("shop"), "SELECT 1")
+    run(db, "template1", "DROP DATABASE shop", "DROP OWNED BY ann", "DROP USER ann", "SELECT 1")
+
+
 @pytest.mark.parametrize("name", ["argosy", "postgres", "template1"])
 def test_a_new_role_can_connect_to_postgres_as_createdb_does(db, name):
     run(db, name, "CREATE USER ann CREATEDB", "SELECT 1")

@@ -6,20 +6,24 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import argosy
+from argosy.node.base.codec import Message
 from argosy.node.protocol.events import GroupRecord, LogRecord
 from argosy.node.raft.membership import encode_configuration
 from argosy.node.raft.messages import Configuration, Entry, EntryKind, Member
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.recovery import last_entry_id
+from tests.argosy.backup.backup_support import ask
 
 THREE_VOTERS = Configuration(2, 4, (Member(1, 1), Member(2, 2), Member(3, 3)))
 ROWS = {b"%03d" % number: b"value %d" % number for number in range(100)}
 TERM = 50
 
 
-def create_survivor(data: Path) -> Path:
+def create_survivor(data: Path, *commands: Message) -> Path:
     """Create the data directory of the only survivor of three nodes. Its latest rows are only in its log."""
     with argosy.open(data.parent / "open") as db:
+        for each in commands:
+            ask(db, each)
         for key, value in ROWS.items():
             db[key] = value
         # Copy the directory as a power failure would leave it, before the rows are flushed to the state store.

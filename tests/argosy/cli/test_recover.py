@@ -24,8 +24,14 @@ from argosy.node.storage.disk.data_dir import DataDir, open_data_dir
 from argosy.node.storage.log.store import LogStore
 from argosy.node.storage.recovery import last_entry_id
 from argosy.ranges.base.keys import USER_SPACE
+from argosy.ranges.base.locality import Locality
+from argosy.ranges.placement.protocol.access import ADMIN, AccessRules, GetAccessRules, SetAccessRules, User
+from argosy.ranges.placement.protocol.admin import GetClusterStatus
+from argosy.ranges.placement.protocol.conditions import SetSnapshotRate
+from argosy.ranges.placement.protocol.messages import ClusterSettings, SetLeaderPreferences, SetRetention, SetSettings
 from argosy.ranges.state.split import Split
 from argosy.ranges.state.state_machine import pack_entry_header
+from tests.argosy.backup.backup_support import ask
 from tests.argosy.cli.recover_support import ROWS, TERM, append, create_survivor
 
 
@@ -86,6 +92,19 @@ def test_recovered_node_serves_all_its_rows_in_a_new_cluster(data: Path) -> None
     assert directory.identity is not None and directory.identity.cluster not in (b"", old)
     directory.close()
     assert rows_of(data) == ROWS  # The node also survives a second restart.
+
+
+def test_recovery_keeps_the_stored_settings(tmp_path: Path) -> None:
+    settings, zones = ClusterSettings(replicas=5, split_bytes=1 << 30), (Locality(zone="a"),)
+    rules = AccessRules(1, False, (User("ann", 1, (ADMIN,)),), 1)
+    commands = SetSettings(settings), SetLeaderPreferences(zones), SetSnapshotRate(1 << 20), SetRetention(86_400.0)
+    data = create_survivor(tmp_path / "data", *commands, SetAccessRules(rules))
+    assert apply(data, plan(data)).exit_code == 0
+    with argosy.open(data) as db:
+        status = ask(db, GetClusterStatus())
+        assert (status.settings, status.leader_preferences) == (settings, zones)
+        assert (status.snapshot_rate, status.stored_retention) == (1 << 20, 86_400)
+        assert ask(db, GetAccessRules()) == rules
 
 
 def test_plan_warns_of_data_loss_and_changes_nothing(data: Path) -> None:

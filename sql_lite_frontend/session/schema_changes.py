@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from argosy.node.base.coroutine import Coro
@@ -24,7 +25,7 @@ from argosy.sql.planner.binding.site import UnboundCallError
 from argosy.sql.planner.routines.functions import load_functions
 from argosy.sql.planner.stored.enums import load_types, references_in, resolve_enums
 from argosy.sql.session.planning import parameter_types, prepare_statement
-from argosy.sql.session.routines.dependencies import keeping_bodies_valid
+from argosy.sql.session.routines.dependencies import keeping_bodies_valid, plan_sql
 from argosy.sql.statements.definition.table import create_table
 from argosy.sql.statements.namespaces.definitions import resolve_definition
 from argosy.sql.statements.namespaces.statements import (
@@ -58,7 +59,7 @@ lazy from argosy.sql.statements.schema.views import bind_query, create_view, res
 lazy from argosy.sql.statements.types.attributes import alter_attributes
 
 _TYPE_CHANGES: dict[type, Callable[[SchemaContext, Any], Coro[None]]] = {
-    routines.CreateFunction: create_function,
+    routines.CreateFunction: partial(create_function, plan=plan_sql),
     routines.AlterFunction: alter_function,
     routines.DropFunction: drop_functions,
     routines.CreateTrigger: create_trigger,

@@ -1,5 +1,6 @@
 """The table columns from which the columns of a result come. Drivers look them up in the catalog by these numbers."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from argosy.sql.base.datatypes.builtin.fractions import Numeric
@@ -58,7 +59,13 @@ def _precisions(outputs: tuple[Expression, ...], root: plan.Root) -> list[DataTy
             return known.get(value, value.precision)
         if isinstance(value, Operation) and isinstance(value.variant, Numeric):
             return value.variant
+        if isinstance(value, Operation):
+            return common(_alternatives(value))
         return value.precision if isinstance(value, Constant) else None
+
+    def common(values: Iterable[Expression]) -> DataType | None:
+        found = set(map(find, values))
+        return found.pop() if len(found) == 1 else None
 
     has_numeric = any(Type.NUMERIC in (each.type, each.type.element) for each in outputs)
     for node in reversed(list(plan.walk(root))) if has_numeric else ():
@@ -67,8 +74,20 @@ def _precisions(outputs: tuple[Expression, ...], root: plan.Root) -> list[DataTy
             known |= dict(zip(node.fields, map(find, inputs), strict=False))
         elif isinstance(node, plan.SetOperation):
             for field, left, right in zip(node.fields, node.left.fields, node.right.fields, strict=False):
-                known[field] = find(left) if find(left) == find(right) else None
+                known[field] = common((left, right))
+        elif isinstance(node, plan.Values):
+            known |= dict(zip(node.fields, map(common, zip(*node.rows, strict=True)), strict=False))
     return list(map(find, outputs))
+
+
+def _alternatives(value: Operation) -> tuple[Expression, ...]:
+    """Return the arguments of which an operation passes one on."""
+    match value.name, value.arguments:
+        case "case", (Operation("=", (tested, _)), Constant(None), result) if tested == result:  # NULLIF
+            return (result,)
+        case "case", arguments:
+            return *arguments[1::2], arguments[-1]
+    return value.arguments if value.name in ("coalesce", "least_value", "greatest_value") else ()
 
 
 def _sources(root: plan.Node) -> Sources:

@@ -12,6 +12,7 @@ from argosy.sql.parser import ast
 from argosy.sql.parser.parameters import ParameterSpec
 from argosy.sql.parser.schema import changes, enums_and_extensions, namespaces, routines
 from argosy.sql.parser.statement import Statement
+from argosy.sql.parser.utility.block_ast import Sql
 from argosy.sql.parser.utility.trees import find_nodes
 from argosy.sql.planner.routines.functions import Function, load_functions
 from argosy.sql.planner.stored.paths import uses_in
@@ -65,14 +66,20 @@ def _broken(context: SchemaContext) -> Coro[list[Function]]:
     return broken
 
 
-def _plan(context: SchemaContext, function: Function) -> Coro[None]:
+def plan_sql(context: SchemaContext, function: Function, sql: Sql) -> Coro[Statement]:
+    """Plan a statement of a function's body, and return it with parameters for its variables. Raises SqlError."""
     parameters = zip(function.routine.parameters, function.types, strict=True)
     inputs = [value_type(base_type(kind)) for own, kind in parameters if own.mode in INPUT_MODES]
+    statement, slots = with_parameters(sql, inputs, function.program.conflict)
+    if isinstance(statement, PLANNED_STATEMENTS):
+        types = [inputs[each] for each in slots]
+        yield from prepare_statement(statement, ParameterSpec(len(types), {}), context.schema, context.state, types)
+    return statement
+
+
+def _plan(context: SchemaContext, function: Function) -> Coro[None]:
     for sql in statements_of(function.program):
-        statement, slots = with_parameters(sql, inputs, function.program.conflict)
-        if isinstance(statement, PLANNED_STATEMENTS):
-            types = [inputs[each] for each in slots]
-            yield from prepare_statement(statement, ParameterSpec(len(types), {}), context.schema, context.state, types)
+        statement = yield from plan_sql(context, function, sql)
         for use, _ in uses_in(statement, with_literals=True):  # A plan does not look up the sequence of `nextval`.
             if use.group == RELATIONS and SEPARATOR in use.written:
                 name = yield from context.find(RELATIONS, use.written)

@@ -1,11 +1,15 @@
-"""Bodies that are written as RETURN or BEGIN ATOMIC, whose names are resolved when the function is created.
+"""Bodies that are written as RETURN or BEGIN ATOMIC, whose names and times are resolved when the function is created.
 
 Such a body is stored as ordinary text, with a schema before each name and a comment that marks it. A dump thus
 keeps its meaning.
 """
 
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+
 from argosy.node.base.coroutine import Coro
-from argosy.sql.base.errors import SEPARATOR
+from argosy.sql.base.errors import SEPARATOR, SqlError
 from argosy.sql.base.lexical import quote_text
 from argosy.sql.base.system.names import quote_name
 from argosy.sql.base.system.qualified import is_temporary, qualified_name
@@ -15,7 +19,9 @@ from argosy.sql.parser.stored import embed_postgres, postgres_source
 from argosy.sql.parser.utility import block_ast
 from argosy.sql.parser.utility.block_ast import Program, Sql
 from argosy.sql.parser.utility.trees import find_nodes
+from argosy.sql.planner.routines.functions import Function
 from argosy.sql.planner.stored.paths import Use, uses_in
+from argosy.sql.statements.schema.clock_words import with_clock_words, with_fixed_clock
 from argosy.sql.statements.schema.context import SchemaContext
 from argosy.sql.statements.schema.source_text import replace_whole_names
 from argosy.sql.storage.key_encoding import CATALOG_TABLE_ID, encode_value, row_type_use_key
@@ -24,6 +30,7 @@ lazy from argosy.sql.system.builtins import functions
 
 BOUND_MARK = "/* BEGIN ATOMIC */ "
 BOUND_BODIES_KEY = row_type_use_key(CATALOG_TABLE_ID)  # It is present once a function has had such a body.
+PlanSql = Callable[[SchemaContext, Function, Sql], Coro[object]]  # It plans a statement of a function's body.
 
 
 def statements_of(program: Program) -> list[Sql]:
@@ -47,6 +54,20 @@ def bound_body(context: SchemaContext, program: Program) -> Coro[str]:
         has_names |= bool(edits) or any(each.schema == PUBLIC for each in find_nodes(sql.statement, ast.Call))
         texts.append(postgres_source(replace_whole_names(embed_postgres(sql.text), edits)) or "")
     return BOUND_MARK + ";\n".join(texts) if has_names else ""
+
+
+def with_fixed_times(context: SchemaContext, function: Function, plan: PlanSql) -> Coro[str]:
+    """Return a body with its time literals as this session reads them, or "" if none depends on the session."""
+    statements, texts = statements_of(function.program), []
+    for sql in statements:
+        text = embed_postgres(sql.text)
+        if marked := with_clock_words(sql.statement):
+            with suppress(SqlError):  # A call reports it.
+                yield from plan(context, function, replace(sql, statement=marked))
+            text = with_fixed_clock(text, marked, context.state.environment())
+        texts.append(postgres_source(text) or "")
+    mark = BOUND_MARK * function.routine.body.startswith(BOUND_MARK)
+    return "" if texts == [each.text for each in statements] else mark + ";\n".join(texts)
 
 
 def _is_call_of(name: str, text: str) -> bool:

@@ -19,7 +19,13 @@ from argosy.sql.planner.stored.views import parse_view_query
 from argosy.sql.statements.definition.columns import with_default
 from argosy.sql.statements.namespaces.creation import new_name
 from argosy.sql.statements.namespaces.definitions import with_qualified_texts
-from argosy.sql.statements.routines.bound_bodies import BOUND_BODIES_KEY, BOUND_MARK, bound_body
+from argosy.sql.statements.routines.bound_bodies import (
+    BOUND_BODIES_KEY,
+    BOUND_MARK,
+    PlanSql,
+    bound_body,
+    with_fixed_times,
+)
 from argosy.sql.statements.schema.clock_words import with_clock_words
 from argosy.sql.statements.schema.comments import COMMENT_BYTES_MAX
 from argosy.sql.statements.schema.context import SchemaContext, dependency_error
@@ -90,7 +96,7 @@ def _with_options(routine: Routine, options: Iterable[tuple[str, object]]) -> Ro
     return routine
 
 
-def create_function(context: SchemaContext, statement: routines.CreateFunction) -> Coro[None]:
+def create_function(context: SchemaContext, statement: routines.CreateFunction, plan: PlanSql) -> Coro[None]:
     """Execute CREATE FUNCTION. Raises 42723, 42P13, and the errors of the body's syntax."""
     name, parameters = (yield from new_name(context, statement.name)), []
     if len(statement.parameters) > PARAMETERS_MAX:
@@ -118,7 +124,9 @@ def create_function(context: SchemaContext, statement: routines.CreateFunction) 
     else:
         new = replace(new, id=old.id, comment=old.comment)
     yield from _replace(context, name, new.id, new)
-    yield from load_functions(context.schema, context.transaction)  # A default may name a type that does not exist.
+    functions = yield from load_functions(context.schema, context.transaction)  # A default may name an unknown type.
+    if statement.binds_names and (body := (yield from with_fixed_times(context, functions.by_id[new.id], plan))):
+        yield from _replace(context, name, new.id, _checked(replace(new, body=body)))
 
 
 def _result_of(routine: Routine) -> object:

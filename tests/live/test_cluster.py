@@ -76,6 +76,7 @@ def test_move_command_transfers_leadership(cluster):
     wait_for("the leader to move", moved)
 
 
+@pytest.mark.long
 def test_data_survives_killing_all_nodes(cluster):
     with argosy.connect(cluster.address()) as db:
         db.batch((b"%04d" % number, b"v%d" % number) for number in range(1000))

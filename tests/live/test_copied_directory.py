@@ -16,6 +16,7 @@ def cluster(tmp_path_factory):
         yield cluster
 
 
+@pytest.mark.long
 def test_copy_does_not_start_while_original_runs(cluster):
     shutil.copytree(cluster.directory / "n3", cluster.directory / "copy", ignore=shutil.ignore_patterns("*.new"))
     assert f"is already running at {cluster.addresses[2]}" in refused_start(cluster.directory / "copy")

@@ -6,14 +6,14 @@ from tests.live.postgres.cluster import DefaultsCluster
 from tests.live.postgres.server import running_server
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def server(tmp_path_factory):
     with running_server(tmp_path_factory.mktemp("postgres")) as running:
         yield running
         assert "internal error" not in running.log.read_text()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def defaults_cluster():
     """Two nodes with `--postgres-defaults`."""
     with DefaultsCluster() as cluster:

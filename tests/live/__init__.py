@@ -1,0 +1,1 @@
+"""Tests of real clients against real nodes."""

@@ -254,7 +254,7 @@ class SqlError(ArgosyError):
 
 
 class HeldError:
-    """An error that is raised again after a wait, which compiled code must not do inside a handler.
+    """An error that is raised again after a wait outside its handler.
 
     A plain variable would form a cycle with the traceback, and keep the memory of the failed work.
     """

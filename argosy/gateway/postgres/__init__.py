@@ -21,5 +21,4 @@ The logic, without I/O:
 - `formats`: the parameters and rows of a statement, as text or binary.
 - `framing`: cuts the input into messages, within the limits on memory.
 - `frontend_messages`, `backend_messages`: the contents of the messages from and to the client.
-- `records`: the decoded form of a Bind.
 """

@@ -196,7 +196,7 @@ class Backend:
                         yield from waiting
                 except Exception as error:
                     recovery = self._recover(error)
-                if recovery is not None:  # Compiled code must not wait inside a handler.
+                if recovery is not None:  # In the handler, later errors would get this one as their context.
                     yield from recovery
                 self._running = None
                 if self._is_timed and self._copy is None:

@@ -6,8 +6,6 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 from weakref import ref
 
-from mypy_extensions import mypyc_attr
-
 from argosy.gateway.postgres.backend_messages import COPY_DONE, copy_response, message, row_description
 from argosy.sql.base.datatypes.builtin.arrays import NULL_FIELD
 from argosy.sql.base.datatypes.definition import Sender, Writer
@@ -38,7 +36,6 @@ class Decoder(NamedTuple):
     digits_max: int = 0  # So many plain digits are an integer in the type's range, in every encoding.
 
 
-@mypyc_attr(weakrefs=True)
 @dataclass(frozen=True)
 class RowFormat:
     """The RowDescription of a result, and the function that returns the DataRow of a row."""
@@ -49,7 +46,6 @@ class RowFormat:
     encode: Callable[[Row], bytes]
 
 
-@mypyc_attr(weakrefs=True)
 @dataclass(frozen=True)
 class _ParameterFormat:
     generation: int

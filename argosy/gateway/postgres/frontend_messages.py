@@ -5,7 +5,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import Final
 
-from argosy.gateway.postgres.records import Bind
+from argosy.node.base.codec import FastStruct
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.text_formats.encodings import Encoding, decode_text
 
@@ -19,6 +19,16 @@ ALL_OF_UNNAMED: Final = bytes(5)  # the usual Execute, for all rows of the unnam
 
 _CODES: Final = "!2x%dH"  # the layout of format codes, which follow their number
 _UINT16, _INT32 = struct.Struct("!H").unpack_from, struct.Struct("!i").unpack_from
+
+
+class Bind(FastStruct):
+    """A Bind message. The formats are as sent: none for all text, one for all, or one for each."""
+
+    portal: str
+    statement: str
+    parameter_formats: tuple[int, ...]
+    values: list[bytes | None]
+    result_formats: tuple[int, ...]
 
 
 def _malformed() -> SqlError:

@@ -356,14 +356,8 @@ def _pair(total: Value, count: int | None) -> tuple[Value, int | None] | None:
     return None if total is None else (total, count)
 
 
-class _BucketScan(Protocol):
-    """An operator that scans one bucket forwards. It cannot derive from `Operator`, which is compiled."""
-
-    exhausted: bool
-
-    def next(self) -> Coro[Rows | None]:
-        """Return the next batch of rows, or None at the end."""
-        ...
+class _BucketScan(Operator, Protocol):
+    """An operator that scans one bucket forwards."""
 
     @property
     def position(self) -> bytes:

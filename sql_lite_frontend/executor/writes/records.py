@@ -1,4 +1,4 @@
-"""The records that every write creates. mypyc cannot compile them, so they have their own module."""
+"""The records that every write creates."""
 
 from argosy.node.base.codec import FastStruct
 from argosy.sql.base.rows import Rows

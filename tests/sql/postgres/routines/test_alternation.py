@@ -4,7 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from argosy.bench.results.environment import IS_COMPILED
 from argosy.sql.executor.writes.operation import RowOperation
 from argosy.sql.storage.catalog import Schema
 from tests.sql.support.postgres_client import add_trigger
@@ -35,8 +34,6 @@ def test_default_of_a_copy_sees_the_trigger_of_the_previous_row(either):
 @pytest.fixture
 def prepared_sizes(monkeypatch):
     """Return the list that collects the size of each batch of a write."""
-    if IS_COMPILED:
-        pytest.skip("compiled methods cannot be replaced")
     sizes = []
     prepare = RowOperation.prepare
 
@@ -106,7 +103,6 @@ def test_name_that_passes_to_another_sequence_during_a_statement_is_refused(pg, 
     assert pg("SELECT nextval('s')") == [(500,)]
 
 
-@pytest.mark.skipif(IS_COMPILED, reason="compiled methods cannot be replaced")
 def test_statement_reads_a_sequence_again_only_once_for_each_change(pg, monkeypatch):
     pg(SWAP)
     pg("CREATE FUNCTION alter_other() RETURNS int LANGUAGE sql AS 'ALTER SEQUENCE other CACHE 2; SELECT 0'")

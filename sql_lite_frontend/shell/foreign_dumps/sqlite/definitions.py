@@ -113,13 +113,31 @@ class _Definition(Queries):
                 self.scopes = [[Visible(table, each.name, _term(each)) for each in columns if word != "DEFAULT"]]
                 if word == "CHECK":
                     self.expect("(")
-                    self.rewrite_condition()
-                    self.expect(")")
+                    self._check()
                 elif word == "AS":
                     self._generated(columns, position, span)
+                elif self._is_rowid(columns[position].name, span):
+                    start, _ = self.at - 1, self.operand()
+                    self.replace(start, self.at, "")
                 else:
                     columns[position] = self._value(columns[position], span)[0]
         return columns
+
+    def _check(self) -> None:
+        start = self.at
+        self.rewrite_condition()
+        if re.search(r"AS TEXT\)[^']*'\d{4}-\d\d-\d\dT", self.text(start)):
+            raise RefusalError("a check would see its times without their T", "give the column the type TEXT")
+        self.expect(")")
+
+    def _is_rowid(self, name: str, span: range) -> bool:
+        """Return whether a column is the INTEGER PRIMARY KEY, whose default SQLite ignores."""
+        if "PRIMARY" not in self.words or "WITHOUT" in self.words or self.words[span.start : span.stop] != ["INTEGER"]:
+            return False
+        at = self.words.index("PRIMARY")
+        if self.words[at + 2] == "(":
+            return unquote(self.texts[at + 3]).lower() == name and self.words[at + 4] != ","
+        return at >= span.stop and "," not in self.words[span.stop : at] and self.words[at + 2] != "DESC"
 
     def _column(self, name: str, span: range) -> Column:
         if not span:

@@ -9,8 +9,8 @@ from argosy.sql.shell.foreign_dumps.sqlite.terms import ATOM, COMPARISON, JOININ
 from argosy.sql.shell.foreign_dumps.sqlite.tokens import RefusalError, Tokens, quoted
 
 _LEVELS = (
-    "OR", "AND", "", "= == <> != IS IN LIKE GLOB BETWEEN ISNULL NOTNULL NOT", "< <= > >=", "& | << >>", "+ -", "* / %",
-    "|| -> ->>", "COLLATE",
+    "OR", "AND", "", "= == <> != IS IN LIKE GLOB REGEXP BETWEEN ISNULL NOTNULL NOT", "< <= > >=", "& | << >>",
+    "+ -", "* / %", "|| -> ->>", "COLLATE",
 )  # fmt: skip
 _BINDING = {word: level for level, words in enumerate(_LEVELS) for word in words.split()}
 _CLOCKS = {"CURRENT_TIMESTAMP": "datetime", "CURRENT_DATE": "date", "CURRENT_TIME": "time"}
@@ -43,8 +43,8 @@ class Expressions(Tokens, ABC):
         self.replace(start, self.at, sql)
 
     def rewrite_key(self) -> Term:
-        """Read an item of ORDER BY, GROUP BY or an index, and replace it with its translation."""
-        start, key = self.at, self.expression()
+        """Read an item of ORDER BY, GROUP BY or PARTITION BY, and replace it with its translation."""
+        start, key = self.at, terms.sortable(self.expression())
         if key.sql.lstrip("-").isdigit() and self.words[start] not in ("(", "+", "-", key.sql):
             key = Term(f"CAST({key.sql} AS INTEGER)", key.kind)  # It is the value of an alias, and not a position.
         self.replace(start, self.at, f"{key.within(ATOM)} COLLATE NOCASE" if key.kind == "NOCASE" else key.sql)
@@ -75,7 +75,7 @@ class Expressions(Tokens, ABC):
         if self.accept("NOT"):
             return _negated(self._operator(left, level))
         word = self.take().upper()
-        if word in ("IS", "IN", "BETWEEN", "LIKE", "GLOB"):
+        if word in ("IS", "IN", "BETWEEN", "LIKE", "GLOB", "REGEXP"):
             return self._test(word, left, level)
         if word == "COLLATE":
             if (name := self.name()) == "binary" and "NOCASE" not in self.words:
@@ -121,6 +121,7 @@ class Expressions(Tokens, ABC):
             return operators.between(left, right, self.expression(level))
         if word == "LIKE":
             return operators.like(left, right, self.expression(level) if self.accept("ESCAPE") else None)
+        right = functions.regexp(right) if word == "REGEXP" else right
         return operators.infix(terms.text(left), word, terms.text(right), "BOOLEAN", COMPARISON)
 
     def _membership(self, left: Term) -> Term:
@@ -202,6 +203,8 @@ class Expressions(Tokens, ABC):
         args = (
             [Term("*", "NULL")] if self.accept("*") else [] if self.peek() == ")" else self.separated(self.expression)
         )
+        if distinct or name in ("min", "max"):
+            args = list(map(terms.sortable, args))
         start = self.at
         if self.accept("ORDER BY"):
             self.separated(self.rewrite_key)

@@ -10,7 +10,10 @@ from argosy.sql.shell.foreign_dumps.sqlite.terms import AS_TEXT, JOINING, Term
 from argosy.sql.shell.foreign_dumps.sqlite.tokens import RefusalError
 
 # Argosy reads more formats than SQLite, for which any other text is NULL.
-_TIME_TEXT = r"regexp_substr({}, '^(?:[0-9]{{4}}-[0-9]{{2}}-|[0-9]{{2}}:)[0-9]{{2}}.*|^[0-9]{{1,7}}(?:\.[0-9]*)?$')"
+_CLOCK = r"(?:[01]\d|2[0-4]):[0-5]\d(?::[0-5]\d(?:\.\d+)?)? *(?:[Zz]|[+-](?:0\d|1[0-4]):[0-5]\d)?"
+_DAY = r"\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])"
+_TIME_TEXT = rf"^(?:{_DAY}[ T]*(?:{_CLOCK})?|{_CLOCK}|\d{{1,7}}(?:\.\d*)?) *$"
+_TIME_LITERAL = f"(?={_DAY}){_TIME_TEXT}|(?i:now)$"
 _MODIFIER = re.compile(
     r"[+-]?[0-9.]+ +(?:second|minute|hour|day|month|year)s?|[+-]?[0-9]{2}:[0-9:.]+|start of (?:day|month|year)"
     r"|weekday [0-6]|unixepoch|julianday|auto|localtime|utc",
@@ -57,6 +60,7 @@ def _literal(pattern: str) -> Callable[[Term], Term]:
 
 
 json_path = _literal(r'\$(?:\.\w+|\."[^"\\]*"|\[(?:#-)?[0-9]+\])*')
+regexp = _literal(r"(?:[^\\]|\\[dsw\W])*")  # The application defines REGEXP, and libraries differ in other escapes.
 _CONVERSIONS: dict[str, Callable[[Term], Term]] = {
     "t": terms.text, "i": terms.integer, "r": terms.real, "b": _bytes, "v": terms.plain, "e": _element, "p": json_path,
     "m": _mathematical, "l": _length, "-": lambda term: terms.unified([term])[0][0],
@@ -179,7 +183,6 @@ def _moment(args: list[Term]) -> list[Term]:
             raise RefusalError(f"the modifier {each.sql[:60]} is not known", "remove it")
     if value.kind in terms.NUMBERS or (modifiers and modifiers[0].string in ("unixepoch", "julianday")):
         value = terms.number(value)
-    elif value.kind not in ("DATE", "TIMESTAMP", "TIMESTAMPTZ") and (value.string or "").lower() != "now":
-        is_iso = re.match(r"[0-9]{4}-[0-9]{2}-[0-9]{2}", value.string or "")
-        value = value if is_iso else Term(_TIME_TEXT.format(terms.text(value).sql), "TEXT")
+    elif value.kind not in ("DATE", "TIMESTAMP", "TIMESTAMPTZ") and not re.match(_TIME_LITERAL, value.string or ""):
+        value = Term(f"regexp_substr({terms.text(value).sql}, '{_TIME_TEXT}')", "TEXT")
     return [value, *map(terms.text, modifiers)]

@@ -69,8 +69,10 @@ def comparable(name: str, left: Term, right: Term) -> tuple[Term, Term]:
         if left.kind != "TEXT" or right.kind != "TEXT":
             raise terms.mismatch(right if left.kind == "TEXT" else left, "text")
         return Term(LOWER.format(left.sql), "TEXT"), Term(LOWER.format(right.sql), "TEXT")
-    if left.kind == right.kind and left.form == right.form and (left.form or left.kind in ("TEXT", "BLOB", "BOOLEAN")):
+    is_known = left.form not in ("", terms.ROUGH) or left.kind in ("TEXT", "BLOB", "BOOLEAN")
+    if (is_known and (left.kind, left.form) == (right.kind, right.form)) or terms.are_roughly_alike((left, right)):
         return left, right
+    left, right = _beside_time(left, right), _beside_time(right, left)
     left, right = _with_affinity(name, left, right), _with_affinity(name, right, left)
     if left.kind in NUMBERS and right.kind in NUMBERS:
         return _beside_number(left, right), _beside_number(right, left)
@@ -85,9 +87,15 @@ def comparable(name: str, left: Term, right: Term) -> tuple[Term, Term]:
     return left, right
 
 
+def _beside_time(term: Term, other: Term) -> Term:
+    """A rough form is enough beside a day, a text that ends before the seconds, or the moving clock."""
+    is_short = len(other.string) < 19 if other.string else (other.kind, other.form) == ("DATE", terms.AS_TEXT)
+    return replace(term, form=term.form.removeprefix(terms.ROUGH)) if is_short or "'now'" in other.sql else term
+
+
 def _is_native(name: str, value: Term, other: Term) -> bool:
     """Return whether a literal can be read in the type of the value, which lets an index serve the comparison."""
-    if not value.form or other.string is None:
+    if value.form[:1] in ("", terms.ROUGH) or other.string is None:
         return False
     is_day_start = name in ("<", ">=") and value.kind == "TIMESTAMP" and is_spelled_in("DATE", terms.AS_TEXT, other.sql)
     return is_day_start or is_spelled_in(value.kind, value.form, other.sql)
@@ -137,6 +145,8 @@ def between(value: Term, low: Term, high: Term) -> Term:
 
 def member(value: Term, items: list[Term]) -> Term:
     """Translate IN with a list, whose items have no affinity."""
+    if value.kind != "NOCASE" and any(each.kind == "NOCASE" for each in items):
+        raise RefusalError("an item of IN has a collation", "move COLLATE before the IN")
     pairs = [comparable("=", value, replace(each, has_affinity=False)) for each in items]
     if len({left.sql for left, _ in pairs}) == 1:
         return Term(f"{pairs[0][0].within(JOINING)} IN ({', '.join(right.sql for _, right in pairs)})", *TEST)

@@ -87,15 +87,19 @@ class Queries(Expressions):
         arms = self._select()
         first = _described([[each for output in arms[0] for each in output.columns]], names)
         is_recursive = own_name in (unquote(each).lower() for each in self.texts[self.at : self.find()])
-        while self.accept(*_COMPOUNDS):
+        is_distinct = False
+        while compound := self.accept(*_COMPOUNDS):
+            is_distinct |= compound != "UNION ALL"
             self.relations[own_name] = first
             del self.scopes[depth:]
             arms += self._select()
         columns = _described(self._write_outputs(arms), names)
         if own_name and is_recursive and [(t.kind, t.form) for _, t in columns] != [(t.kind, t.form) for _, t in first]:
             raise RefusalError(f"the types in {own_name} change in its recursion", "cast its first row")
+        for _, term in columns * is_distinct:
+            terms.sortable(term)
         if self.accept("ORDER BY"):
-            self.separated(self._sort_key)
+            self.separated(lambda: self._sort_key(columns))
         if self.accept("LIMIT"):
             while self.peek().isdigit() or self.peek() in ("OFFSET", ","):
                 self.take()
@@ -114,17 +118,25 @@ class Queries(Expressions):
         self.expect("(")
         self.relations[name] = self.closed(self.query(name, names))
 
-    def _sort_key(self) -> None:
+    def _key(self, columns: Columns) -> None:
+        """Read a key, which can be the position of an output."""
+        key = self.rewrite_key().sql
+        for position, (_, term) in enumerate(columns, 1):
+            if key == str(position):
+                terms.sortable(term)
+
+    def _sort_key(self, columns: Columns) -> None:
         """Read a key of ORDER BY, where the name of an output comes before that of a column."""
         name = unquote(self.texts[self.at]).lower()
         output = next((each for each in self.scopes[-1] if (each.table, each.name) == (_OUTPUTS, name)), None)
         is_alone = self.peek(1) in ("", ",", ")", "ASC", "DESC", "NULLS", "LIMIT")
         if output and is_alone:
+            terms.sortable(dict(columns).get(name, output.term))
             self.take()
             self.skip_direction()
         else:
             self.scopes.append([output, *self.scopes[-1]] if output and self.peek(1) == "COLLATE" else self.scopes[-1])
-            self.rewrite_key()
+            self._key(columns)
             self.scopes.pop()
 
     def _select(self) -> list[list[_Output]]:
@@ -133,7 +145,7 @@ class Queries(Expressions):
         if self.accept("VALUES"):
             return self.separated(self._row)
         self.expect("SELECT")
-        self.accept("DISTINCT", "ALL")
+        is_distinct = self.accept("DISTINCT", "ALL") == "DISTINCT"
         start, self.at = self.at, self.find(*_CLAUSES)
         while self.words[self.at - 1 : self.at + 1] == ["DISTINCT", "FROM"]:
             self.take()
@@ -146,11 +158,12 @@ class Queries(Expressions):
         if self.at != end_of_list:
             raise self.unknown()
         self.at = end
-        scope += [Visible(_OUTPUTS, name, term) for each in outputs for name, term in each.columns]
+        columns = [column for each in outputs for column in each.columns]
+        scope += [Visible(_OUTPUTS, name, terms.sortable(term) if is_distinct else term) for name, term in columns]
         if self.accept("WHERE"):
             self.rewrite_condition()
         if self.accept("GROUP BY"):
-            self.separated(self.rewrite_key)
+            self.separated(lambda: self._key(columns))
         if self.accept("HAVING"):
             self.rewrite_condition()
         if self.accept("WINDOW"):

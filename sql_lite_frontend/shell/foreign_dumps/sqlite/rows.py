@@ -6,7 +6,7 @@ from math import isclose
 from argosy.node.base.records import Record
 from argosy.sql.base.datatypes.registry import CASTS, TYPE_NAMES
 from argosy.sql.base.errors import SqlError
-from argosy.sql.shell.foreign_dumps.sqlite.terms import AS_TEXT
+from argosy.sql.shell.foreign_dumps.sqlite.terms import AS_TEXT, HUGE, ROUGH
 
 _HEAD = re.compile(r"""INSERT INTO (?:"((?:[^"]|"")+)"|(\S+)) VALUES\(""")
 _PLAIN = r"'[^']*+'|[^'()]++"
@@ -34,19 +34,41 @@ def _printed(pattern: str) -> Form:
 _WIDTHS = {"YYYY": 4, "MS": 3, "US": 6}
 _DAY, _CLOCK = r"\d{4}-\d\d-\d\d", r"\d\d:\d\d:\d\d(?:\.(?!0{6})\d{6})?"
 _MOMENTS = [
-    _printed(f"YYYY-MM-DD{each}")
-    for each in ("", *(f"{gap}HH24:MI{end}" for gap in (" ", '"T"') for end in ("", ":SS", ":SS.MS", ":SS.US")))
-] + [_printed(f'YYYY-MM-DD"T"HH24:MI:SS{each}"Z"') for each in ("", ".MS")]
-# The first form of each type is Argosy's own.
+    *(_printed(f"YYYY-MM-DD{gap}HH24:MI:SS{end}") for gap in (" ", '"T"') for end in ("", ".MS", ".US")),
+    *(_printed(f'YYYY-MM-DD"T"HH24:MI:SS{each}"Z"') for each in ("", ".MS", ".US")),
+]
+_MICROSECONDS = _printed("HH24:MI:SS.US")
+_WITH_T, _ANY_CLOCK = f"replace({AS_TEXT}, ' ', 'T')", r"\d\d:\d\d:\d\d(?:\.\d+)?"
+# The first form of each type is assumed for a column without rows.
+# A short form leaves out only zeros, because later rows can have more.
 _FORMS = {
     "TIMESTAMP": [
         Form(f"'{_DAY} {_CLOCK}'", AS_TEXT),
-        Form(f"'{_DAY}T{_CLOCK}'", f"replace({AS_TEXT}, ' ', 'T')"),
+        Form(f"'{_DAY}T{_CLOCK}'", _WITH_T),
+        Form(f"'{_DAY}'", f"regexp_replace({AS_TEXT}, ' 00:00:00$', '')"),
+        Form(rf"'{_DAY} \d\d:\d\d'", f"regexp_replace({AS_TEXT}, ':00$', '')"),
+        Form(rf"'{_DAY}T\d\d:\d\d'", f"regexp_replace({_WITH_T}, ':00$', '')"),
         *_MOMENTS,
+        *(
+            Form(f"'{_DAY}{gap}{_ANY_CLOCK}{re.escape(zone)}'", ROUGH + (f"({text} || '{zone}')" if zone else text))
+            for gap, text in ((" ", AS_TEXT), ("T", _WITH_T))
+            for zone in ("", "+00:00")
+        ),
+        Form(f"'{_DAY}(?: (?!00:00:00'){_CLOCK})?'", ROUGH),
     ],
+    "TIMESTAMPTZ": [Form(f"'{_DAY} {_ANY_CLOCK}{zone}'", ROUGH) for zone in ("", r"\+00:00")],
     "DATE": [Form(f"'{_DAY}'", AS_TEXT), *_MOMENTS],
-    "TIME": [Form(f"'{_CLOCK}'", AS_TEXT), Form(r"'\d\d:\d\d'", f"left({AS_TEXT}, 5)")],
-    "UUID": [Form("'[0-9a-f]{8}(?:-[0-9a-f]{4}){4}[0-9a-f]{8}'", AS_TEXT)],
+    "TIME": [
+        Form(f"'{_CLOCK}'", f"replace({_MICROSECONDS.template}, '.000000', '')"),
+        Form(r"'\d\d:\d\d'", f"regexp_replace({AS_TEXT}, ':00$', '')"),
+        _MICROSECONDS,
+    ],
+    "NUMERIC": [Form(r"(?s)(?!-?\d{16,19}$).*", ""), Form("(?s).*", HUGE)],
+    "UUID": [
+        Form("'[0-9a-f]{8}(?:-[0-9a-f]{4}){4}[0-9a-f]{8}'", AS_TEXT),
+        Form("'[0-9A-F]{8}(?:-[0-9A-F]{4}){4}[0-9A-F]{8}'", f"upper({AS_TEXT})"),
+        Form("'[0-9a-f]{32}'", f"replace({AS_TEXT}, '-', '')"),
+    ],
     "JSON": [Form("(?s).*", AS_TEXT)],
     "BOOLEAN": [Form("[01]", "{}"), Form("'(?:true|false)'", AS_TEXT), Form("'[tf]'", f"left({AS_TEXT}, 1)")],
 }

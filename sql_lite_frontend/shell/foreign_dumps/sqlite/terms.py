@@ -19,6 +19,8 @@ from argosy.sql.shell.foreign_dumps.sqlite.tokens import RefusalError, unquote
 OR, AND, NOT, COMPARISON, JOINING, SUM, PRODUCT, SIGN, ATOM = range(9)  # how tightly Argosy's operators bind
 NUMBERS = frozenset(("BOOLEAN", "INTEGER", "NUMERIC", "REAL", "MIXED"))
 AS_TEXT = "CAST({} AS TEXT)"
+ROUGH = "~"  # It starts a form that gives only the order of the values. A template after it is right to the second.
+HUGE = "huge"  # the form of a NUMERIC that holds integers which no float can hold
 NUMBER = r"^\s*[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?"
 WHOLE_NUMBER = rf"{NUMBER}\s*$"
 _INTEGER = r"^\s*[+-]?[0-9]+"
@@ -109,6 +111,8 @@ def number(term: Term) -> Term:
     """Return an operand of arithmetic: an INTEGER, a REAL, a MIXED, or an ANY that is a number."""
     if term.kind in ("INTEGER", "REAL", "MIXED") or (term.kind == "ANY" and term.whole):
         return term
+    if term.form == HUGE:
+        raise RefusalError(f"{term.sql[:60]} has too many digits for a float", "give its column the type INTEGER")
     if term.kind == "NUMERIC":
         return Term(cast(term, "REAL").sql, "MIXED", whole=whole(term))
     if term.kind in ("BOOLEAN", "NULL") or is_digits(term):
@@ -155,10 +159,27 @@ def plain(term: Term) -> Term:
         return number(term)
     if term.kind in NUMBERS:
         return Term(by_storage(term, cast(cast(term, "INTEGER"), "ANY").sql, cast(term, "ANY").sql), "ANY")
-    if not term.form:
-        reason = f"the text of {term.sql[:60]} is not known"
-        raise RefusalError(reason, "use datetime() of a time whose rows differ in their form, or a TEXT column")
+    if not term.form or term.form.startswith(ROUGH):
+        raise _unknown_text(term)
     return Term(term.form.format(term.sql), "TEXT")
+
+
+def sortable(term: Term) -> Term:
+    """Return a term if Argosy sorts and groups its values as SQLite does."""
+    if not (term.form or term.kind in (*NUMBERS, "NULL", "TEXT", "NOCASE", "BLOB", "ANY")):
+        raise _unknown_text(term)
+    return term
+
+
+def are_roughly_alike(terms: Sequence[Term]) -> bool:
+    """Return whether one TIMESTAMP has a rough form, and the others are spelled like it up to their seconds."""
+    forms = {each.form if each.kind == "TIMESTAMP" else "" for each in terms if each.kind != "NULL"}
+    return ROUGH + AS_TEXT in forms and all(each.lstrip(ROUGH) == AS_TEXT or "DD HH24" in each for each in forms)
+
+
+def _unknown_text(term: Term) -> RefusalError:
+    reason = f"the text of {term.sql[:60]} is not known"
+    return RefusalError(reason, "use datetime() of a time whose rows differ in their form, or a TEXT column")
 
 
 def text(term: Term) -> Term:
@@ -176,7 +197,11 @@ def unified(terms: Sequence[Term]) -> tuple[list[Term], Term]:
         return list(terms), Term("", kinds.pop(), form=shapes.pop()[1])
     if kinds <= {"BOOLEAN", "INTEGER", "NUMERIC"}:
         values = [number(each) if each.kind == "BOOLEAN" else each for each in terms]
-        return values, Term("", "NUMERIC" if "NUMERIC" in kinds else "INTEGER")
+        return values, Term(
+            "", "NUMERIC" if "NUMERIC" in kinds else "INTEGER", form=HUGE * (("NUMERIC", HUGE) in shapes)
+        )
+    if kinds == {"TIMESTAMP"} and any(form[:1] in ("", ROUGH) for _, form in shapes):
+        return list(terms), Term("", "TIMESTAMP", form=(ROUGH + AS_TEXT) * are_roughly_alike(terms))
     if kinds <= NUMBERS:
         is_zero = all(each.kind in ("REAL", "NULL") or each.sql == "0" or each.is_float_or_zero for each in terms)
         return [each if each.kind == "MIXED" else real(each) for each in terms], Term(

@@ -243,7 +243,11 @@ def test_iterdump_is_recognized_and_leaves_foreign_keys_on(shell, source):
 
 
 @pytest.mark.parametrize(
-    "row", ["INSERT INTO t VALUES(1)", 'INSERT INTO "t" VALUES (1)', '\nINSERT INTO "t" VALUES(1)']
+    "row",
+    [
+        "INSERT INTO t VALUES(1)",
+        *(f'{gap}INSERT INTO "t" VALUES{row}' for gap, row in (("", " (1)"), ("\n", "(1)"), ("", "(0 + 1)"))),
+    ],
 )
 def test_other_transactions_keep_argosys_meaning(shell, row):
     assert load(shell, f"BEGIN TRANSACTION;\nCREATE TABLE t (k INT, g INT AS (k * 0.5));\n{row};\nCOMMIT;") == (
@@ -259,6 +263,8 @@ def test_other_transactions_keep_argosys_meaning(shell, row):
         ("); INSERT INTO t VALUES (1.7, NULL)", "t.n would round the value 1.7"),
         (", g AS (at || '')); INSERT INTO t VALUES (2, '2024-01-31T10:00:00')", "t would change its meaning"),
         ("); INSERT INTO t VALUES (2, '2024-01-31T10:00'); CREATE VIEW v AS SELECT at || '' FROM t", "v would change"),
+        (", CHECK (at < '2024-01-31T12'))", "t would change its meaning"),
+        ("); CREATE VIEW v AS SELECT at, max(n) FROM t", "The definition of v was not loaded"),
         (", s TEXT COLLATE NOCASE)", "t would change its meaning"),
         ("); CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END", "x would change its meaning"),
     ],
@@ -268,3 +274,51 @@ def test_refusal_names_the_definition(shell, source, rest, message):
     source.executescript(f"{table}; INSERT INTO t (n, at) VALUES (1, '2024-01-31 10:00:00'); {others}")
     succeeded, printed = load(shell, sqlite_dump(source))
     assert not succeeded and message in printed
+
+
+@pytest.mark.parametrize(
+    ("kind", "values", "kept", "refused"),
+    [
+        (
+            "DATETIME",
+            "'2024-01-31T08:00:00', '2024-01-31 09:00:00'",
+            "count(a) FROM t",
+            "k FROM t ORDER BY a LIMIT 1; a FROM t ORDER BY a; a FROM t ORDER BY 1; a FROM t GROUP BY 1; max(a) FROM t;"
+            "DISTINCT a FROM t; count(DISTINCT a) FROM t; a FROM t UNION SELECT a FROM t",
+        ),
+        (
+            "DATETIME",
+            "'2024-01-31 08:00:00.000000', '2024-01-31 09:00:00'",
+            "max(a) FROM t WHERE a > '2024-01-31' AND a < datetime('now') AND a >= datetime(a)",
+            "a = '2024-01-31 08:00:00' FROM t",
+        ),
+        ("DATETIME", "'2024-01-31 08:00:00+00:00'", "max(a) > '2024-01-31' FROM t", "a <= datetime(a) FROM t"),
+        ("DATETIME", "'2024-01-31', NULL, '2024-01-31 10:00:00'", "a > '2024-01-31 05' FROM t", ""),
+        ("TIME", "'10:00:00', '10:00:00.500000'", "a || '!' FROM t", ""),
+        ("NUMERIC(20)", "9007199254740993", "a = 9007199254740992 FROM t", "a % 2 FROM t"),
+        ("TEXT", "'2024-01-31 9:00', '2024-01-31 10:00+02'", "date(a) FROM t", "a IN ('a' COLLATE NOCASE, 'b') FROM t"),
+    ],
+)
+def test_rows_decide_which_views_keep_their_meaning(shell, source, kind, values, kept, refused):
+    """The third value is written after the load."""
+    inserts = [f"INSERT INTO t (a) VALUES ({each});" for each in values.split(", ")]
+    views = {f"v{number}": each for number, each in enumerate(filter(None, refused.split(";")))}
+    source.executescript(f"CREATE TABLE t (k INTEGER PRIMARY KEY DEFAULT 7, a {kind}); {''.join(inserts[:2])}")
+    source.executescript(
+        "".join(f"CREATE VIEW {name} AS SELECT {each};" for name, each in {**views, "v": kept}.items())
+    )
+    assert load_and_stay(shell, source) == list(views)
+    for statement in (*inserts[2:], "SELECT *, (SELECT max(k) FROM t) FROM v"):
+        assert outcome(shell.rows, statement) == outcome(source.execute, statement)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        "/* WARNING */\nPRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;",
+        'BEGIN TRANSACTION;\nCREATE TABLE t (k);\nANALYZE "sqlite_master";',
+    ],
+)
+def test_other_starts_of_dumps_are_recognized(shell, source, start):
+    assert load(shell, f"{start}\nCREATE VIEW v AS SELECT 'A' LIKE 'a' AND 'A1' REGEXP '^A\\d';")[0]
+    assert shell.rows("SELECT * FROM v") == [(True,)]

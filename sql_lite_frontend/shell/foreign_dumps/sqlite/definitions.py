@@ -11,7 +11,7 @@ from argosy.sql.parser.parser import token_reader
 from argosy.sql.shell.foreign_dumps.sqlite import terms
 from argosy.sql.shell.foreign_dumps.sqlite.functions import TIMES
 from argosy.sql.shell.foreign_dumps.sqlite.queries import Columns, Queries, Visible
-from argosy.sql.shell.foreign_dumps.sqlite.rows import Column, is_rounded
+from argosy.sql.shell.foreign_dumps.sqlite.rows import Column, Form, is_rounded
 from argosy.sql.shell.foreign_dumps.sqlite.terms import Term
 from argosy.sql.shell.foreign_dumps.sqlite.tokens import RefusalError, quoted, unquote
 
@@ -58,6 +58,8 @@ class SqliteDefinitions:
 def _term(column: Column) -> Term:
     kind = "DOCUMENT" if column.kind == "JSON" else column.kind
     form = column.forms[0].template if column.forms else ""
+    if kind == "BLOB" and not column.forms and not column.is_generated:
+        kind = "TEXT IN A BLOB"  # No operator accepts it.
     if kind == "BOOLEAN":
         kind, form = ("BOOLEAN", "") if form == "{}" else ("FLAG", form)
     return Term(quoted(column.name, '"'), kind, form=form, has_affinity=True)
@@ -144,7 +146,10 @@ class _Definition(Queries):
             return Column(name, "ANY")
         if self.words[span.start] in ("CHAR", "CHARACTER", "NCHAR") and self.words[span.start + 1] == "(":
             self.replace(span.start, span.start + 1, "VARCHAR")  # SQLite does not pad.
-        return _column_of(name, self.text(span.start, span.stop))
+        column = _column_of(name, self.text(span.start, span.stop))
+        if self.words[span.start] == "STRING":
+            column.forms = [Form("(?s).*", terms.WORDS)]
+        return column
 
     def _generated(self, columns: list[Column], position: int, span: range) -> None:
         """Translate a generated column. The rows come later, and must have the forms that it has assumed."""

@@ -27,6 +27,10 @@ class Expressions(Tokens, ABC):
         """Read the name of a column."""
 
     @abstractmethod
+    def has_column(self, name: str) -> bool:
+        """Return whether a column of this name is in scope."""
+
+    @abstractmethod
     def subquery(self, is_scalar: bool = False) -> list[Term]:
         """Read and translate a query, and describe its columns."""
 
@@ -141,6 +145,8 @@ class Expressions(Tokens, ABC):
             return operators.literal(self.accept("-") + self.take())
         if word.startswith(("'", "X'")):
             return Term(self.take(), "TEXT" if word[0] == "'" else "BLOB")
+        if word in ("TRUE", "FALSE") and self.has_column(word.lower()):
+            raise RefusalError(f"SQLite takes {word} for a column here", "quote the name, or write 0 or 1")
         if self.accept("NULL", "TRUE", "FALSE"):
             return terms.NULL if word == "NULL" else Term(word, "BOOLEAN")
         if self.accept(*_CLOCKS):

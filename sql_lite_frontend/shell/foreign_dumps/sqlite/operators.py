@@ -19,7 +19,8 @@ _FLOAT_LITERAL = re.compile(r"CAST\((-?[0-9]*\.[0-9]*) AS REAL\)")
 def literal(number: str) -> Term:
     """Return a number. Argosy would compute exactly with a bare decimal."""
     if re.fullmatch(r"-?[0-9]{1,19}", number) and -(2**63) <= int(number) < 2**63:
-        return Term(number, "INTEGER", terms.SIGN if number[0] == "-" else terms.ATOM)
+        level = terms.SIGN if number[0] == "-" else terms.ATOM
+        return Term(number, "INTEGER", level, form=terms.HUGE * (abs(int(number)) > 2**53))
     return Term(f"CAST({number} AS REAL)", "REAL")
 
 
@@ -105,6 +106,10 @@ def _with_affinity(name: str, term: Term, other: Term) -> Term:
     """Convert an operand as the type of the column on the other side demands."""
     if not other.has_affinity or other.kind == "BLOB":
         return term
+    if other.form == terms.WORDS and (
+        term.kind in (*NUMBERS, "ANY") or re.match(terms.WHOLE_NUMBER, term.string or "")
+    ):
+        raise RefusalError("SQLite compares a STRING column with numbers", "give the column the type TEXT")
     if other.kind == "TEXT":
         return terms.text(term) if not term.has_affinity and term.kind in (*NUMBERS, "ANY") else term
     if term.kind not in ("TEXT", "ANY") or (term.string is not None and not re.match(terms.WHOLE_NUMBER, term.string)):

@@ -70,6 +70,10 @@ class Queries(Expressions):
         raise self.unknown()
 
     @override
+    def has_column(self, name: str) -> bool:
+        return any(each.name == name for scope in self.scopes for each in scope)
+
+    @override
     def subquery(self, is_scalar: bool = False) -> list[Term]:
         start, has_limit = self.at, self.words[self.find("LIMIT")] == "LIMIT"
         is_total = self.peek(1) in ("COUNT", "SUM", "AVG") and self.words[self.find("OVER", *_CLAUSES[2:])] == ")"
@@ -101,6 +105,8 @@ class Queries(Expressions):
         if self.accept("ORDER BY"):
             self.separated(lambda: self._sort_key(columns))
         if self.accept("LIMIT"):
+            if self.accept("- 1"):
+                self.replace(self.at - 2, self.at, "ALL")
             while self.peek().isdigit() or self.peek() in ("OFFSET", ","):
                 self.take()
         del self.scopes[depth:]

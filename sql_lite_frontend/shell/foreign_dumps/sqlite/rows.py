@@ -39,6 +39,8 @@ _MOMENTS = [
 ]
 _MICROSECONDS = _printed("HH24:MI:SS.US")
 _WITH_T, _ANY_CLOCK = f"replace({AS_TEXT}, ' ', 'T')", r"\d\d:\d\d:\d\d(?:\.\d+)?"
+_NUMBERS = [Form(r"(?s)(?!-?\d{16,19}$).*", ""), Form("(?s).*", HUGE)]
+_MANY_DIGITS = re.compile(r"\d{16}")
 # The first form of each type is assumed for a column without rows.
 # A short form leaves out only zeros, because later rows can have more.
 _FORMS = {
@@ -63,13 +65,15 @@ _FORMS = {
         Form(r"'\d\d:\d\d'", f"regexp_replace({AS_TEXT}, ':00$', '')"),
         _MICROSECONDS,
     ],
-    "NUMERIC": [Form(r"(?s)(?!-?\d{16,19}$).*", ""), Form("(?s).*", HUGE)],
+    "NUMERIC": _NUMBERS,
+    "INTEGER": _NUMBERS,
+    "BLOB": [Form("(?s)[xX]'.*", "")],
     "UUID": [
         Form("'[0-9a-f]{8}(?:-[0-9a-f]{4}){4}[0-9a-f]{8}'", AS_TEXT),
         Form("'[0-9A-F]{8}(?:-[0-9A-F]{4}){4}[0-9A-F]{8}'", f"upper({AS_TEXT})"),
         Form("'[0-9a-f]{32}'", f"replace({AS_TEXT}, '-', '')"),
     ],
-    "JSON": [Form("(?s).*", AS_TEXT)],
+    "JSON": [Form("(?s)[^-0-9].*", AS_TEXT)],
     "BOOLEAN": [Form("[01]", "{}"), Form("'(?:true|false)'", AS_TEXT), Form("'[tf]'", f"left({AS_TEXT}, 1)")],
 }
 
@@ -92,7 +96,7 @@ class Column:
             raise SqlError("22003", message, hint="correct the value, or give the column the type REAL")
         if self.forms and value != "NULL":
             forms = [each for each in self.forms if re.fullmatch(each.pattern, value)]
-            if self.is_fixed and forms[:1] != self.forms[:1]:
+            if self.is_fixed and self.kind != "INTEGER" and forms[:1] != self.forms[:1]:
                 message = (
                     f"{table} would change its meaning, because {self.name} does not keep the form of {value[:60]}"
                 )
@@ -102,13 +106,14 @@ class Column:
 
 def rewrite_rows(text: str, tables: dict[str, list[Column]]) -> str:
     """Return an INSERT of one or more rows with its floats as they were written, after its columns have seen them."""
-    has_floats = "." in text
+    has_floats, has_huge = "." in text, _MANY_DIGITS.search(text)
     text = _LONG_FLOAT.sub(_shortest_float, text) if has_floats else text
     if head := _HEAD.match(text):
         table, values = head[2] or head[1].replace('""', '"'), None
         columns = [each for each in tables.get(table.lower(), ()) if not each.is_generated]
         for position, column in enumerate(columns):
-            if column.forms or (has_floats and column.scale is not None):
+            has_forms = has_huge if column.kind == "INTEGER" else column.forms
+            if has_forms or (has_floats and column.scale is not None):
                 values = values or _VALUE.findall(text, head.end())
                 for value in dict.fromkeys(values[position :: len(columns)]):
                     column.observe(table, value)

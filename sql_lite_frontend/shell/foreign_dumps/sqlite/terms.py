@@ -20,7 +20,8 @@ OR, AND, NOT, COMPARISON, JOINING, SUM, PRODUCT, SIGN, ATOM = range(9)  # how ti
 NUMBERS = frozenset(("BOOLEAN", "INTEGER", "NUMERIC", "REAL", "MIXED"))
 AS_TEXT = "CAST({} AS TEXT)"
 ROUGH = "~"  # It starts a form that gives only the order of the values. A template after it is right to the second.
-HUGE = "huge"  # the form of a NUMERIC that holds integers which no float can hold
+HUGE = "huge"  # the form of a number that can be an integer which no float can hold
+WORDS = "words"  # the form of a STRING column, beside which SQLite takes the text of a number for a number
 NUMBER = r"^\s*[+-]?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?"
 WHOLE_NUMBER = rf"{NUMBER}\s*$"
 _INTEGER = r"^\s*[+-]?[0-9]+"
@@ -193,16 +194,15 @@ def unified(terms: Sequence[Term]) -> tuple[list[Term], Term]:
     """Convert the alternatives for one value to one type. Also return a term without text that describes the value."""
     shapes = {(each.kind, each.form) for each in terms if each.kind != "NULL"} or {("NULL", "")}
     kinds = {kind for kind, _ in shapes}
+    is_huge = any(form == HUGE for _, form in shapes)
     if len(shapes) == 1 and kinds.isdisjoint(("NOCASE", "MIXED")):
         return list(terms), Term("", kinds.pop(), form=shapes.pop()[1])
     if kinds <= {"BOOLEAN", "INTEGER", "NUMERIC"}:
         values = [number(each) if each.kind == "BOOLEAN" else each for each in terms]
-        return values, Term(
-            "", "NUMERIC" if "NUMERIC" in kinds else "INTEGER", form=HUGE * (("NUMERIC", HUGE) in shapes)
-        )
+        return values, Term("", "NUMERIC" if "NUMERIC" in kinds else "INTEGER", form=HUGE * is_huge)
     if kinds == {"TIMESTAMP"} and any(form[:1] in ("", ROUGH) for _, form in shapes):
         return list(terms), Term("", "TIMESTAMP", form=(ROUGH + AS_TEXT) * are_roughly_alike(terms))
-    if kinds <= NUMBERS:
+    if kinds <= NUMBERS and not is_huge:
         is_zero = all(each.kind in ("REAL", "NULL") or each.sql == "0" or each.is_float_or_zero for each in terms)
         return [each if each.kind == "MIXED" else real(each) for each in terms], Term(
             "", "MIXED", is_float_or_zero=is_zero

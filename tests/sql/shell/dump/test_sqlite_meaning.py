@@ -265,6 +265,7 @@ def test_other_transactions_keep_argosys_meaning(shell, row):
         ("); INSERT INTO t VALUES (2, '2024-01-31T10:00'); CREATE VIEW v AS SELECT at || '' FROM t", "v would change"),
         (", CHECK (at < '2024-01-31T12'))", "t would change its meaning"),
         ("); CREATE VIEW v AS SELECT at, max(n) FROM t", "The definition of v was not loaded"),
+        (', "true" INT); CREATE VIEW v AS SELECT true FROM t', "v would change its meaning"),
         (", s TEXT COLLATE NOCASE)", "t would change its meaning"),
         ("); CREATE TRIGGER x AFTER INSERT ON t BEGIN SELECT 1; END", "x would change its meaning"),
     ],
@@ -296,6 +297,10 @@ def test_refusal_names_the_definition(shell, source, rest, message):
         ("DATETIME", "'2024-01-31', NULL, '2024-01-31 10:00:00'", "a > '2024-01-31 05' FROM t", ""),
         ("TIME", "'10:00:00', '10:00:00.500000'", "a || '!' FROM t", ""),
         ("NUMERIC(20)", "9007199254740993", "a = 9007199254740992 FROM t", "a % 2 FROM t"),
+        ("BIGINT", "9007199254740993", "a % 2, coalesce(a, 0) % 2, coalesce(a, 0.5) || '' FROM t LIMIT -1", ""),
+        ("BLOB", "'text'", "count(a) FROM t WHERE a IS NOT NULL", "a = x'74657874' FROM t; length(a) FROM t"),
+        ("JSON", "5, '[1]'", "count(a) FROM t", "a = '5' FROM t"),
+        ("STRING", "'+x'", "a || '!', a < 'b' FROM t", "a < '10' FROM t; a > 5 FROM t"),
         ("TEXT", "'2024-01-31 9:00', '2024-01-31 10:00+02'", "date(a) FROM t", "a IN ('a' COLLATE NOCASE, 'b') FROM t"),
     ],
 )

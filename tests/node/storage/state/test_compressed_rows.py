@@ -118,6 +118,25 @@ def test_replicas_agree_on_rows_sizes_limits_and_digests(stores, padding):
     assert [has_compressed(raw_rows(state)) for state in stores] == [False, True]
 
 
+def test_a_bulk_read_goes_on_past_recent_writes_up_to_its_bytes(stores):
+    write(stores[0], {b"%03d" % number: bytes(10_000) for number in range(0, 100, 2)})
+    stores[0].put_many([b"%03d" % number for number in range(1, 100, 2)], b"\1", [bytes(10_000)] * 50)
+    keys, _, resume, is_full = stores[0].stored_rows(*FULL_SPAN, 1000, 125_000)
+    assert (len(keys), resume, is_full) == (13, b"013", True)
+
+
+def test_neighbours_are_looked_up_together_on_both_sides_of_a_gap(stores, monkeypatch):
+    state, prefixes, sought = stores[0], [b"%04d" % number for number in range(3_000)], []
+    write(state, {prefix: prefix for prefix in prefixes[::2]})
+    wanted = prefixes[:100] + prefixes[2_700:]
+    heads = [state._disk_head(each) for each in wanted]
+    assert state.get_many(wanted, b"\1") == [state.get(each, b"\1") for each in wanted]
+    monkeypatch.setattr(
+        state, "_disk_head", lambda prefix, seek=state._disk_head: sought.append(prefix) or seek(prefix)
+    )
+    assert state.first_heads(wanted) == heads and 0 < len(sought) <= reader.DENSE_PREFIXES_INITIAL
+
+
 def test_a_bulk_read_counts_plain_bytes(stores):
     write(stores[1], {b"%03d" % number: bytes(10_000) for number in range(100)})
     keys, _, resume, is_full = stores[1].stored_rows(*FULL_SPAN, 1000, 125_000)

@@ -15,6 +15,7 @@ from argosy.node.protocol.events import StateFlushed
 from argosy.node.protocol.state_machine import row_head
 from argosy.node.storage.state import memtable, reader
 from argosy.node.storage.state import store as state_module
+from argosy.node.storage.state.format import CHECKSUM_BYTES
 from argosy.node.storage.state.store import StateStore
 from tests.node.support.state_helpers import first_of_each, scan_all
 
@@ -140,6 +141,15 @@ class StateStoreMachine(RuleBasedStateMachine):
         assert list(self.state.scan(begin, end)) == inside
         assert list(self.state.first_rows(begin, end)) == first_of_each(inside)
         assert list(self.state.first_rows(begin, end, reverse=True)) == first_of_each(inside)[::-1]
+
+    @rule(first=st.sampled_from(b"abe"), limit=st.integers(1, 60), bytes_max=st.sampled_from((9, 50, 1 << 20)))
+    def read_in_bulk(self, first: int, limit: int, bytes_max: int) -> None:
+        keys, rows, resume, _ = self.state.stored_rows(b"%c" % first, b"j", limit, bytes_max)
+        model = sorted([*self.rows[1].items(), *self.rows[2].items()])
+        inside = [(key, value) for key, value in model if b"%c" % first <= key[0] < (resume or b"j")]
+        expected = [(prefix + suffix, b"%c%b" % (len(suffix), value)) for (prefix, suffix), value in inside]
+        assert [(key, row[:-CHECKSUM_BYTES]) for key, row in zip(keys, rows, strict=True)] == expected
+        assert len(keys) <= limit
 
     @rule(group=st.integers(1, 2), position=st.integers(0, 3), start=st.sampled_from([*SUFFIXES, b"", b"\3ac", b"\4"]))
     def seek(self, group: int, position: int, start: bytes) -> None:

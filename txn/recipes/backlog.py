@@ -5,7 +5,7 @@ The copy makes one scan serve many items. It is only a hint, because a consumer 
 
 from collections.abc import Callable
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 from argosy.node.base.coroutine import Coro, Signal, Spawn, Wait
 from argosy.node.base.spans import after_prefix
@@ -28,6 +28,25 @@ IDLE_SECONDS: Final = 10.0  # The copy is dropped when it has not been used for 
 ItemFilter = Callable[[bytes, SpanView], bool]
 
 
+class Search(NamedTuple):
+    """A consumer's choice of an item. With `spread`, it takes any of the first few.
+
+    It passes over the keys of a lane below its entry in `floors`, which moves to the first item that is `wanted`.
+    """
+
+    wanted: ItemFilter
+    spread: bool
+    floors: dict[bytes, bytes]
+
+
+class LastPop(NamedTuple):
+    """The item that a transaction has just popped, and the `floors` at which its next pop begins."""
+
+    start_ts: int
+    key: bytes
+    floors: dict[bytes, bytes]
+
+
 class Backlog:
     """The first items of one queue and their claims, kept current by background coroutines.
 
@@ -37,6 +56,7 @@ class Backlog:
 
     def __init__(self, database: KvDatabase, prefix: bytes, wall_clock: Callable[[], float]) -> None:
         self.busy: set[bytes] = set()
+        self.last_pop = LastPop(0, prefix, {})
         self._database = database
         self._prefix = prefix
         self._wall_clock = wall_clock
@@ -46,8 +66,8 @@ class Backlog:
         self._changed = Signal()
         self._used_at = 0.0
 
-    def choose(self, wanted: ItemFilter, spread: bool, deadline: Deadline) -> Coro[bytes | None]:
-        """Return the key of an item that seems due and unclaimed: the first, or with `spread` one of the first.
+    def choose(self, search: Search, deadline: Deadline) -> Coro[bytes | None]:
+        """Return the key of an item that seems due and unclaimed: the first, or one of the first.
 
         Returns None if there is none by the deadline. Raises Unavailable.
         """
@@ -59,16 +79,16 @@ class Backlog:
             unscanned = []
             for lane in self._lanes:
                 view = self._views.get(lane)
-                keys = [] if view is None else self._unclaimed(lane, view, wanted, spread)
+                keys = [] if view is None else self._unclaimed(lane, view, search)
                 if not keys and (view is None or self._may_omit_due(lane, view)):
-                    keys = yield from self._scan(lane, wanted, spread, scan_deadline)
+                    keys = yield from self._scan(lane, search, scan_deadline)
                 else:
                     unscanned.append(lane)
                 if keys:
                     break
             # A consumer that does not wait cannot rely on a copy, which may lag behind a put that it knows of.
             while not keys and unscanned and deadline.passed and not waited:
-                keys = yield from self._scan(unscanned.pop(), wanted, spread, None)
+                keys = yield from self._scan(unscanned.pop(), search, None)
             if keys:
                 return keys[int(router.rng() * len(keys))]
             if deadline.passed:
@@ -95,25 +115,27 @@ class Backlog:
             return (int(key[len(self._delayed) :][:DUE_DIGITS], 16) + 1) / 1000 - now + DUE_MARGIN_SECONDS
         return inf
 
-    def _unclaimed(self, lane: bytes, view: SpanView, wanted: ItemFilter, spread: bool) -> list[bytes]:
+    def _unclaimed(self, lane: bytes, view: SpanView, search: Search) -> list[bytes]:
         keys: list[bytes] = []
-        for key in view.rows.irange(maximum=self._due_end(lane)):
+        for key in view.rows.irange(search.floors.get(lane), self._due_end(lane)):
             claim = key + CLAIM_SUFFIX
             if key.endswith(CLAIM_SUFFIX) or claim in view.rows or claim >= view.horizon:
                 continue
-            if key not in self.busy and wanted(key, view):
+            if key not in self.busy and search.wanted(key, view):
                 keys.append(key)
-                if not spread or len(keys) == SPREAD_ITEMS:
+                if not search.spread or len(keys) == SPREAD_ITEMS:
                     break
+        if keys:
+            search.floors[lane] = keys[0]
         return keys
 
-    def _scan(self, lane: bytes, wanted: ItemFilter, spread: bool, deadline: Deadline | None) -> Coro[list[bytes]]:
+    def _scan(self, lane: bytes, search: Search, deadline: Deadline | None) -> Coro[list[bytes]]:
         """Scan until an unclaimed item or the last due one is found. The result may replace the copy."""
         max_rows = WINDOW_ROWS
         while True:
             view = SpanView(self._database, lane, max_rows=max_rows)
             yield from view.load(deadline)
-            keys = self._unclaimed(lane, view, wanted, spread)
+            keys = self._unclaimed(lane, view, search)
             if keys or not self._may_omit_due(lane, view):
                 break
             max_rows *= 2
@@ -123,7 +145,7 @@ class Backlog:
             self._notify()
             yield Spawn(self._follow(lane, view))
         # The copy may have advanced during the scan.
-        return keys or self._unclaimed(lane, self._views.get(lane, view), wanted, spread)
+        return keys or self._unclaimed(lane, self._views.get(lane, view), search)
 
     def _follow(self, lane: bytes, view: SpanView) -> Coro[None]:
         router = self._database.router

@@ -26,7 +26,7 @@ from argosy.txn.leases.records import check_ttl
 from argosy.txn.leases.renewal import KvLease
 from argosy.txn.protocol.config import TTL_SECONDS_MAX
 from argosy.txn.protocol.errors import BadInput, BadType, LeaseExpired, LockLost, Unavailable
-from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, ITEMS, Backlog, backlog_of, due_digits
+from argosy.txn.recipes.backlog import CLAIM_SUFFIX, DELAYED, ITEMS, Backlog, LastPop, Search, backlog_of, due_digits
 from argosy.txn.recipes.client import RETRY_SECONDS, TRANSIENT_ERRORS, in_coordination_space, recipe_client
 from argosy.txn.recipes.deadline import Deadline
 from argosy.txn.recipes.guard import guard
@@ -183,17 +183,25 @@ class KvQueue:
         tried: set[bytes] = set()
         is_retry = rows.priority != rows.start_ts
 
-        def is_candidate(key: bytes, view: SpanView) -> bool:
-            is_popped = rows.state.writes.get(rows.range_key(key), b"") is None  # The view keeps it until the commit.
-            return not (is_popped or key in tried or 0 < rows.start_ts < view.rows[key][1])
+        def is_popped(key: bytes) -> bool:
+            return rows.state.writes.get(rows.range_key(key), b"") is None  # The view keeps it until the commit.
 
+        def is_candidate(key: bytes, view: SpanView) -> bool:
+            return not (is_popped(key) or key in tried or 0 < rows.start_ts < view.rows[key][1])
+
+        last = backlog.last_pop  # A rollback to a savepoint undoes the latest pop first.
+        floors = dict(last.floors) if last.start_ts == rows.start_ts and is_popped(last.key) else {}
         while True:
-            key = yield from backlog.choose(is_candidate, is_retry, now)
+            key = yield from backlog.choose(Search(is_candidate, is_retry, floors), now)
+            if key is None and floors:  # An outdated copy may have made the search pass over an item.
+                floors = {}
+                continue
             if key is None:
                 return None
             item = yield from self.read_unclaimed(rows, key)
             if item is not None:
                 self.delete(rows, key, item)
+                backlog.last_pop = LastPop(rows.start_ts, key, floors)
                 return item
             tried.add(key)
 
@@ -258,7 +266,7 @@ class Claim:
         while True:
             backlog = self._queue.backlog(self._database)
             key = yield from backlog.choose(
-                lambda each, view: unavailable_at.get(each, 0) <= view.timestamp, spread, deadline
+                Search(lambda each, view: unavailable_at.get(each, 0) <= view.timestamp, spread, {}), deadline
             )
             if key is None:
                 yield from self.abandon()

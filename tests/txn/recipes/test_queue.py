@@ -70,6 +70,29 @@ async def test_pop_does_not_read_the_items_that_its_transaction_has_popped(clust
 
 
 @simulated
+async def test_pops_of_a_transaction_pass_no_item_twice_and_follow_its_savepoints(cluster, db, monkeypatch):
+    queue, values, offered = db.queue("q"), [b"%d" % number for number in range(60)], []
+    async with db.transaction() as tx:
+        for value in values:
+            await queue.put(value, tx=tx)
+    claimed = await queue.take()
+
+    def search(wanted, *rest):
+        return backlog.Search(lambda key, view: offered.append(key) or wanted(key, view), *rest)
+
+    monkeypatch.setattr("argosy.txn.recipes.queue.Search", search)
+    async with db.transaction() as tx:
+        popped = [(await queue.pop(tx)).value for _ in range(40)]
+        assert len(offered) <= 2 * len(popped)
+        savepoint = tx._txn.open_savepoint()
+        assert [(await queue.pop(tx)).value for _ in range(5)] == values[41:46]
+        tx._txn.rollback_to_savepoint(savepoint)
+        popped += [(await queue.pop(tx)).value for _ in range(19)]
+        assert await queue.pop(tx) is None
+    assert [claimed.value, *popped] == values
+
+
+@simulated
 async def test_item_of_a_slow_transaction_is_delivered_after_later_ones(cluster, db):
     queue = db.queue("q")
     async with db.transaction() as tx:

@@ -142,6 +142,14 @@ def _sync(work: Work, trial: Trial, is_stored: bool = True, operations: int = 0,
         return result, list(db.scan())
 
 
+def _scan_after_writes(trial: Trial) -> object:
+    pairs = store_pairs(trial)
+    with _open(trial) as db:
+        _puts(db, pairs[:: len(pairs) // 10 or 1])
+        with trial.timed():
+            return list(db.scan())
+
+
 def _async(library: str, work: Callable[[Any, Pairs], Awaitable[object]], trial: Trial) -> object:
     async def main() -> object:
         pairs = store_pairs(trial, is_get)
@@ -196,8 +204,8 @@ CASES = (
     _case("long-transaction", 300, lambda db, pairs: db.run(_append, pairs)),
     _case("scan-own-writes", 100, lambda db, pairs: db.run(_puts_and_scans, pairs), is_stored=False),
     _case("scan", 1000, lambda db, _: list(db.scan())),
+    Case("scan-after-writes", 1000, _scan_after_writes),
     _case("scan-reverse", 1000, lambda db, _: list(db.scan(reverse=True))),
-    _probes("scan-span-of-10", lambda db, key: list(db.scan(key[:-1], key[:-1] + b"~"))),
     _probes("scan-limit-10", lambda db, key: list(db.scan(key, limit=10))),
     _probes("scan-first-row", lambda db, key: next(db.scan(key))),
     _case("count", 1000, lambda db, _: db.count()),

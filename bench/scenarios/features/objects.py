@@ -80,6 +80,16 @@ def _queue(trial: Trial, times_take: bool) -> object:
         return taken, queue.count() if trial.is_argosy else len(queue)
 
 
+def _pops(trial: Trial) -> object:
+    with _open(trial) as db:
+        transaction = db.transaction if trial.is_argosy else db.transact
+        with transaction() as tx:
+            for _, value in pairs_of(trial.size):
+                (tx.queue("q").put if trial.is_argosy else db.push)(value)
+        with trial.timed(), transaction() as tx:
+            return [tx.queue("q").pop().value if trial.is_argosy else db.pull()[1] for _ in range(trial.size)]
+
+
 def _lock(trial: Trial) -> object:
     with _open(trial) as db:
         lock = db.lock("l") if trial.is_argosy else diskcache.Lock(db, "l", expire=TTL_SECONDS)
@@ -115,6 +125,7 @@ CASES = (
     Case("mapping-large-value", 1000, partial(_mapping, _set_and_get_large, is_stored=False)),
     Case("queue-put", 10, partial(_queue, times_take=False)),
     Case("queue-take-ack", 10, partial(_queue, times_take=True)),
+    Case("queue-pops", 100, _pops),
     Case("lock", 10, _lock),
     Case("counter", 10, _counter),
     Case("put-with-ttl", 10, _put_with_ttl),

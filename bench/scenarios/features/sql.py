@@ -27,6 +27,7 @@ UPSERT = f"{INSERT} ON CONFLICT (id) DO UPDATE SET amount = excluded.amount + 1"
 UPDATE = "UPDATE t SET amount = amount + 1 WHERE id = ?"
 SELECT = "SELECT * FROM t WHERE id = ?"
 ALL_ROWS = "SELECT * FROM t ORDER BY id"
+COUNT = "SELECT count(*) FROM t"
 LOAD_BATCH_ROWS = 10_000
 missing_sql = partial(missing_module, "sqlglot", "sql")
 
@@ -47,8 +48,13 @@ class Statement:
 
 
 SELECT_BY_KEY = Statement("select-by-key", 50, SELECT)
+GENERATED_KEY = Statement("insert-generated-key", 50, "INSERT INTO t (grp) VALUES (?)", "transaction", check=COUNT)
 STATEMENTS = (
     SELECT_BY_KEY,
+    Statement("select-in-transaction", 50, SELECT, "transaction"),
+    Statement(
+        "first-plan", 2, "SELECT t.name AS n?, g.name FROM t JOIN t AS g ON g.id = t.grp LIMIT 0", has_literals=True
+    ),
     Statement("select-by-literal", 20, SELECT, has_literals=True),
     Statement("update-by-key", 10, UPDATE),
     Statement("insert-loop", 50, INSERT, "transaction"),
@@ -63,11 +69,11 @@ STATEMENTS = (
     Statement("select-all", 1000, "SELECT * FROM t"),
     Statement("join", 1000, "SELECT t.name, g.name FROM t JOIN t AS g ON g.id = t.grp"),
     Statement("order-by", 1000, "SELECT * FROM t ORDER BY name"),
+    Statement("offset", 1000, "SELECT * FROM t ORDER BY id LIMIT 20 OFFSET 900"),
     Statement("group-by", 1000, "SELECT grp, count(*), sum(amount) FROM t GROUP BY grp"),
     Statement("like", 1000, "SELECT id FROM t WHERE name LIKE '%a%'"),
     Statement("window", 1000, "SELECT id, rank() OVER (PARTITION BY grp ORDER BY amount) FROM t"),
-    Statement("count", 1000, "SELECT count(*) FROM t"),
-    Statement("filtered-sum", 1000, "SELECT count(*), sum(amount) FROM t WHERE amount < 50000"),
+    Statement("count", 1000, COUNT),
     Statement("top-20", 1000, "SELECT * FROM t ORDER BY amount DESC, id LIMIT 20"),
     Statement("create-index", 1000, "CREATE INDEX by_name ON t (name)", check="SELECT * FROM t ORDER BY name"),
     Statement("delete-tenth", 1000, "DELETE FROM t WHERE id % 10 = 0"),
@@ -129,6 +135,14 @@ def _embedded(statement: Statement, trial: Trial) -> object:
     store_rows(trial, () if statement.text == INSERT else rows)
     with open_sql(trial) as db:
         return _execute(statement, trial, db, rows, "?")
+
+
+def _count_beside_writes(trial: Trial) -> object:
+    store_rows(trial, rows := rows_of(trial))
+    deleted = rows[:: len(rows) // 10 or 1]
+    with open_sql(trial) as db, trial.timed(len(deleted)):
+        db.execute("BEGIN")
+        return [db.execute("DELETE FROM t WHERE id = ?", row[:1]) and db.execute(COUNT).fetchall() for row in deleted]
 
 
 def _select_in_event_loop(library: str, trial: Trial) -> object:
@@ -216,6 +230,8 @@ def _log_in(trial: Trial) -> object:
 
 DBAPI_CASES = (
     *(Case(each.name, each.size, partial(_embedded, each)) for each in STATEMENTS),
+    Case(GENERATED_KEY.name, GENERATED_KEY.size, partial(_embedded, GENERATED_KEY)),
+    Case("count-beside-writes", 1000, _count_beside_writes),
     *(Case(f"{each}-select-by-key", SELECT_BY_KEY.size, partial(_select_in_event_loop, each)) for each in EVENT_LOOPS),
 )
 ORM_CASES = (

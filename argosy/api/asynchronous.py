@@ -159,7 +159,12 @@ class AsyncTransaction(TransactionBase, AsyncKeyValueBase):
 
     async def get(self, key: BytesOrStr, default: Any = None, *, for_update: bool = False) -> Any:
         """Return the value of `key`, or `default`. With `for_update`, lock the key first, as `Transaction.get` does."""
-        value = await self._runner.run(self._get_for_update(key) if for_update else self._txn.get(as_bytes(key)))
+        txn, runner = self._txn, self._runner
+        if for_update:
+            value = await runner.run(self._get_for_update(key))
+        else:
+            read = txn.state.get_nowait(runner.try_read, txn.keyspace.range_key(key := as_bytes(key)))
+            value = await runner.run(txn.get(key)) if read is None else read[1]
         return default if value is None else value
 
     @checked_at_commit(calls_of_reader)

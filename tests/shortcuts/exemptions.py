@@ -22,6 +22,7 @@ EXEMPTIONS = {
         gateway.http.console.feed:Document.plain node.storage.state.verify:StateVerifier.has_long_keys
         ranges.placement.scheduler.topology:Topology._variants
         sql.base.settings:Settings.path_inputs sql.executor.pushed.operators:PushedPlan.__init__
+        sql.executor.pushed.offset:build_offset_scan
         sql.executor.query.join_fallback:build_bounded_lookups sql.planner.routines.functions:Function.program
         sql.executor.query.alternation:Alternation.wrap sql.planner.insert_rows:InsertRows._draw_order
         sql.pushdown.columns:ColumnExpression._function sql.pushdown.columns:Source.read

@@ -22,7 +22,7 @@ def new_storage(seed: int) -> None:
     zoned = ZonedCluster(seed, layout, ranges=1)
     zoned.order(SetSettings(ClusterSettings()))
     core = zoned.admin_client.open_core()
-    db = argosy.Database(core, SimpleNamespace(run=zoned.execute, try_read=lambda _: None))
+    db = argosy.Database(core, SimpleNamespace(run=zoned.execute, try_read=lambda *_: None))
     session = Gateways().connect(core, {})
     zoned.execute(query(session, "CREATE TABLE t (k int PRIMARY KEY)"))
     db.set_placement(table="t", require="region=eu")

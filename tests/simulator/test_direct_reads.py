@@ -31,8 +31,8 @@ class Node:
         self.machine = self.store.replicas.by_group[RANGE_ID].machine
         self.store.hooks.routes.update([self.machine.descriptor])
 
-    def read(self, key):
-        return self.store.try_read(self.store.now, key)
+    def read(self, key, read_ts=0):
+        return self.store.try_read(self.store.now, key, read_ts)
 
 
 @pytest.fixture
@@ -53,6 +53,14 @@ def test_other_key_is_read_at_a_new_timestamp_below_later_writes(node):
     assert node.machine.leader_state.choose_commit_ts(TIMED_KEY, 1, 1, 0) > read_ts
 
 
+def test_snapshot_is_read_at_its_timestamp_below_later_writes(node):
+    read_ts, _ = node.read(TIMED_KEY)
+    assert (node.read(KEY, read_ts), node.read(KEY, 1)) == ((read_ts, b"v"), (1, None))
+    assert node.machine.leader_state.choose_commit_ts(KEY, 1, 1, 0) > read_ts
+    node.machine.read_floor = read_ts + 1
+    assert node.read(KEY, read_ts) is None
+
+
 @pytest.mark.parametrize("key", [KEY, TIMED_KEY])
 def test_read_is_declined_unless_the_range_can_serve_it_at_once(node, key):
     machine = node.machine
@@ -68,7 +76,7 @@ def test_read_is_declined_unless_the_range_can_serve_it_at_once(node, key):
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr(owner, name, value)
             assert node.read(key) is None, name
-    assert node.store.try_read(inf, key) is None, "the lease has ended"
+    assert node.store.try_read(inf, key, 0) is None, "the lease has ended"
 
 
 def test_timed_read_needs_a_timestamp_above_the_safe_point(node):

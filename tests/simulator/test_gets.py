@@ -18,6 +18,7 @@ from argosy.testing.workloads.base import Workload
 from argosy.txn.evaluation.sorted_writes import SORTED_WRITES_MIN
 from argosy.txn.protocol.replies import PrewriteResponse, ReadResponse
 from argosy.txn.requests.get import GetRequest
+from argosy.txn.requests.read import ReadRequest
 from argosy.txn.requests.write import Prewrite
 from tests.simulator.runner.simulation import Simulation
 
@@ -58,11 +59,25 @@ class GetWorkload(Workload):
         yield from transaction.commit()
 
 
-def run_gets(seed):
+class SnapshotWorkload(GetWorkload):
+    """Some clients also read several keys from one snapshot."""
+
+    def step(self, client, database):
+        if self.rng.random() < 0.7:
+            return super().step(client, database)
+        return self.run_operation(client, self._read_slowly(database.begin()))
+
+    def _read_slowly(self, transaction):
+        for key in self.rng.sample(self.keys, 3):
+            yield from transaction.get(key)
+            yield Sleep(self.rng.uniform(0, 0.1))
+
+
+def run_gets(seed, workload=GetWorkload):
     """Run the workload for one seed, most with a tiny set or short diversions. The planted bugs use this too."""
     limits = {"OWED_KEYS_MAX": (1, OWED_KEYS_MAX)[seed % 2], "GETS_DIVERTED_SECONDS": (1e-4, 1e-4, 0.25)[seed % 3]}
     with patch.multiple(owed_reads, **limits):
-        return Simulation(seed, GetWorkload, 8.0).run()
+        return Simulation(seed, workload, 8.0).run()
 
 
 @pytest.mark.long
@@ -82,25 +97,26 @@ def run_direct_reads(seed):
         store, message = dispatcher._store, request.message
         replica = store.replicas.by_group.get(request.group_id)
         is_single = type(message) is GetRequest and len(message.keys) == 1 and not (message.is_versioned or request.ts)
-        if is_single and replica is not None and replica.machine is not None:
+        read_ts = message.read_ts if type(message) is ReadRequest and len(message.keys) == 1 else 0
+        if (is_single or read_ts) and replica is not None and replica.machine is not None:
             store.hooks.routes.update([replica.machine.descriptor])
             descriptor = store.hooks.routes.find(message.keys[0])
             if descriptor is not None and descriptor.group_id == request.group_id:
-                read = store.try_read(store.now, message.keys[0])
-                served[read is not None] += 1
+                read = store.try_read(store.now, message.keys[0], read_ts)
+                served["declined" if read is None else "snapshot" if read_ts else "get"] += 1
                 if read is not None:
                     return store.reply(request, ReadResponse(read[0], (read[1],)))
         return dispatch(dispatcher, request)
 
     with patch.object(Dispatcher, "dispatch_to_replica", dispatch_directly):
-        run_gets(seed)
+        run_gets(seed, SnapshotWorkload)
     return served
 
 
 @pytest.mark.long
 def test_direct_reads_agree_with_real_time_under_faults():
     served = sum(map(run_direct_reads, range(3)), Counter())
-    assert served[True] > 100 and served[False] > 10
+    assert served["get"] > 100 and served["snapshot"] > 100 and served["declined"] > 10
 
 
 @pytest.fixture

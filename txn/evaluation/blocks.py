@@ -6,8 +6,9 @@ The caller applies rules R1 and R2 to the covered keys, whether or not a block h
 from bisect import bisect_left
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from itertools import accumulate
+from dataclasses import dataclass, replace
+from itertools import accumulate, pairwise
+from sys import maxsize
 from typing import Final
 
 from argosy.ranges.base.config import SCAN_BYTES_MAX, SCAN_ROWS_MAX, SKIMMED_BYTES_PER_KEY
@@ -30,17 +31,32 @@ def count_span(machine: RangeStateMachine, first: bytes, last: bytes, read_ts: i
 
     Returns the number of all those keys, and the scan of the slice, which may be empty.
     """
-    position, end, count = encode_key(first), encode_key(last), 0
-    for block in machine.blocks.overlapping(position, end):
-        known = _known_count(block, position, end, read_ts)
-        if known is None:
-            break
-        position = block.last
-        count += known
-    if position == end:
+    position, count = _add_counts(machine, encode_key(first), encode_key(last), read_ts, maxsize)
+    if position == encode_key(last):
         return count, ValueScan([], None, None, 1)
     scan = SliceReader(machine, decode_key(position), last, read_ts, SCAN_ROWS_MAX, SKIMMED_BYTES_MAX, ()).read()
     return count + scan.count, scan
+
+
+def count_values(machine: RangeStateMachine, keys: list[bytes], read_ts: int) -> int:
+    """Return how many of ascending keys have a value. No intent may block a read of them."""
+    mvcc = machine.mvcc
+    return sum(
+        mvcc.get(encode_key(key), read_ts, cut=True)[1] is not None if exists is None else exists
+        for key, exists in zip(keys, mvcc.settled_presence(keys, read_ts), strict=True)
+    )
+
+
+def _add_counts(machine: RangeStateMachine, start: bytes, end: bytes, read_ts: int, limit: int) -> tuple[bytes, int]:
+    """Return the end of the blocks with which an encoded span begins, and their sum of at most `limit` values."""
+    count = 0
+    for block in machine.blocks.overlapping(start, end, None if limit == maxsize else 1 + limit // BLOCK_KEYS_MIN):
+        known = _known_count(block, start, end, read_ts)
+        if known is None or count + known > limit:
+            break
+        start = block.last
+        count += known
+    return start, count
 
 
 def _known_count(block: Block, start: bytes, end: bytes, read_ts: int) -> int | None:
@@ -72,9 +88,16 @@ class SliceReader:
         if columns is None or len(columns) > BLOCK_COLUMNS_MAX or (columns and self.machine.leader_state is None):
             return self._scan(self.last)
         start, end = encode_key(self.first), encode_key(self.last)
+        if not columns and (counted := _add_counts(self.machine, start, end, self.read_ts, self.limit))[0] > start:
+            return ValueScan([b""] * counted[1], None, None if counted[0] == end else decode_key(counted[0]), 1)
         nearby = self.machine.blocks.overlapping(start, end, JOINED_BLOCKS_MAX)
         useful = [each for each in nearby if (each.rows if columns else each.count) is not None]
-        if useful and useful[0].first <= start:
+        if not columns and useful and self._is_too_long(useful[0], start):
+            stop = decode_key(useful[0].last)
+            whole = replace(self, last=stop, limit=SCAN_ROWS_MAX, bytes_max=SKIMMED_BYTES_MAX)
+            self.work += whole._read_gap(useful[0], stop).keys_scanned
+            scan = self._scan(stop := min(stop, self.last))
+        elif useful and useful[0].first <= start:
             stop = decode_key(min(useful[0].last, end))
             scan = self._read_block(useful[0], stop) or self._scan(stop)
         else:
@@ -86,10 +109,15 @@ class SliceReader:
         scan.keys_scanned += self.work
         return scan
 
-    def _scan(self, stop: bytes) -> ValueScan:
-        only_counts = self.columns == ()
-        scan = scan_values(self.machine, self.first, stop, self.read_ts, self.limit, self.bytes_max, not only_counts)
-        if only_counts:
+    def _is_too_long(self, block: Block, start: bytes) -> bool:
+        """Return whether a count that must end within a block should first divide it."""
+        is_next = block.rows is None and block.first == start and block.ts <= self.read_ts
+        return is_next and (block.count or 0) > max(self.limit, 2 * BLOCK_KEYS_MIN)
+
+    def _scan(self, stop: bytes, keys: list[bytes] | None = None) -> ValueScan:
+        extracts = self.columns != ()
+        scan = scan_values(self.machine, self.first, stop, self.read_ts, self.limit, self.bytes_max, extracts, keys)
+        if not extracts:
             scan.keys_scanned = _weight(scan)
         return scan
 
@@ -106,15 +134,22 @@ class SliceReader:
         return self.machine.blocks.cache.clock
 
     def _read_gap(self, earlier: Block | None, stop: bytes) -> ValueScan:
-        """Read keys that no block can serve, and leave one. It gets columns if they were scanned before."""
+        """Read keys that no block can serve, and leave one. It gets columns if they were scanned before.
+
+        Keys that are counted again leave short blocks, so that the next write among them ends the count of only a few.
+        """
+        keys: list[bytes] = []
+        is_recount = earlier is not None and not self.columns
         blocks = self.machine.blocks
         scanned_at = 0 if earlier is None else earlier.scanned_at
         may_fill = self.columns and scanned_at and self.limit >= BLOCK_KEYS_MIN and blocks.cache.make_room(scanned_at)
-        scan = self._fill(earlier, stop) if earlier is not None and may_fill else self._scan(stop)
+        scan = self._fill(earlier, stop) if earlier and may_fill else self._scan(stop, keys if is_recount else None)
         if scan.decoded is None and scan.intent is None and _weight(scan) >= BLOCK_KEYS_MIN:
-            count = scan.count if scan.is_unchanged else None
-            end = encode_key(scan.resume_key or stop)
-            blocks.put(Block(encode_key(self.first), end, self._stamp(scanned_at), self.read_ts, count))
+            cuts = range(BLOCK_KEYS_MIN, len(keys) - BLOCK_KEYS_MIN + 1, BLOCK_KEYS_MIN)
+            bounds = [encode_key(self.first), *map(keys.__getitem__, cuts), encode_key(scan.resume_key or stop)]
+            for span, (low, high) in zip(pairwise(bounds), pairwise([0, *cuts, scan.count]), strict=True):
+                count = high - low if scan.is_unchanged else None
+                blocks.put(Block(*span, self._stamp(scanned_at), self.read_ts, count))
         return scan
 
     def _fill(self, earlier: Block, stop: bytes) -> ValueScan:
@@ -141,8 +176,7 @@ class SliceReader:
         """Return the slice from the block in which it begins, or None if that cannot serve this read."""
         rows = block.rows
         if rows is None:
-            count = _known_count(block, encode_key(self.first), encode_key(stop), self.read_ts)
-            return None if count is None or count > self.limit else ValueScan([b""] * count, None, None, 1)
+            return None
         if self.read_ts < block.ts or (rows.written and not self._patch(block, rows)):
             return None
         missing = [each for each in self.columns or () if each not in rows.columns]

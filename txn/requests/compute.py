@@ -128,6 +128,8 @@ class ComputeRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=Tru
         if scan.decoded is not None:
             share = max(scan.count / run.rows_max, scan.decoded.text_length / bytes_max)
             scan.keys_scanned += 2 * min(run.fetches_max, scan.count)
+        elif run.columns == ():  # The values are only counted.
+            share = scan.count / run.rows_max
         elif (share := scan.count / rows_max) < 1:
             share = max(share, sum(map(len, scan.values)) / bytes_max)
         work = max(scan.keys_scanned, int(min(share, 1.0) * SCAN_ROWS_MAX))

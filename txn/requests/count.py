@@ -13,12 +13,11 @@ from argosy.node.protocol.tags import Tag
 from argosy.ranges.state.split_finder import KeyedRequest
 from argosy.ranges.state.state_machine import RangeStateMachine
 from argosy.txn.protocol.config import COUNT_EXCLUDED_KEYS_MAX
-from argosy.txn.protocol.replies import BelowSafePoint, CountResponse, ScanResponse
+from argosy.txn.protocol.replies import BelowSafePoint, CountResponse
 from argosy.txn.protocol.validation import are_valid_keys, are_valid_spans, require
 from argosy.txn.requests.compute import check_writes
-from argosy.txn.requests.read import ScanRequest
 from argosy.txn.requests.shapes import ReadsSpan, SnapshotQuery
-lazy from argosy.txn.evaluation.blocks import count_span
+lazy from argosy.txn.evaluation.blocks import count_span, count_values
 lazy from argosy.txn.evaluation.values import ValueScan
 
 
@@ -49,11 +48,6 @@ class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True,
 
     def read(self, machine: RangeStateMachine, request: Request, now: float) -> Answer | Wait:
         """Count on the leader, applying rules R1 to R4 to the covered part."""
-        if self.excluded:  # Only a scan tells which keys it has found.
-            outcome = self._scan().read(machine, request, now)
-            if isinstance(outcome, Answer) and type(outcome.reply) is ScanResponse:
-                return Answer(self._count_rows(outcome.reply))
-            return outcome
         if (self.read_ts or request.ts) < machine.read_floor:
             return Answer(BelowSafePoint(machine.read_floor))
         response, scan = self._count(machine, request)
@@ -62,25 +56,19 @@ class CountRequest(ReadsSpan, SnapshotQuery, KeyedRequest, Message, frozen=True,
 
     def read_applied(self, machine: RangeStateMachine, request: Request) -> CountResponse | None:
         """Count applied data only, for a follower read (rule R4). Returns None if an intent blocks the count."""
-        if self.excluded:
-            page = self._scan().read_applied(machine, request)
-            return None if page is None else self._count_rows(page)
         response, scan = self._count(machine, request)
         return response if scan.intent is None else None
 
     def clip_to_range(self, machine: RangeStateMachine) -> tuple[bytes, bytes]:
         """Return the part of the span that lies in this range."""
-        return self._scan().clip_to_range(machine)
-
-    def _scan(self) -> ScanRequest:
-        return ScanRequest(self.start, self.end, self.read_ts, 0, 0, False)
+        return self.start, min(self.end, machine.end)
 
     def _count(self, machine: RangeStateMachine, request: Request) -> tuple[CountResponse, "ValueScan"]:
         read_ts, last = self.read_ts or request.ts, min(self.end, machine.end)
         count, scan = count_span(machine, self.start, last, read_ts)
-        request.keys_scanned = scan.keys_scanned
         covered_end = scan.resume_key or last
+        excluded = sorted({key for key in self.excluded if self.start <= key < covered_end})
+        if excluded and scan.intent is None:
+            count -= count_values(machine, excluded, read_ts)
+        request.keys_scanned = scan.keys_scanned + len(excluded)
         return CountResponse(read_ts, count, covered_end if covered_end < self.end else None), scan
-
-    def _count_rows(self, page: ScanResponse) -> CountResponse:
-        return CountResponse(page.read_ts, len({key for key, _ in page.rows} - set(self.excluded)), page.resume_key)

@@ -367,6 +367,8 @@ class AsyncObjectMapping[K: Key = Any, V = Any]:
             transaction.put(row_key, await self._encode(key, default))
             return default
 
+        if isinstance(self._owner, AsyncDatabase) and (data := await self._owner.get(row_key)) is not None:
+            return cast(V, await self._decode(key, data))
         return cast(V, await self._owner._atomically(get_or_put))
 
     @checked_at_commit(calls_of_reader)

@@ -101,6 +101,7 @@ class PushedPlan:
         aggregates: bool,
         join_key: Expression | None = None,
     ) -> None:
+        self.row_counts = 0  # the number of its outputs, if each of them is the count of all rows in the span
         self.pushdown, self.finish, self.aggregates = pushdown, finish, aggregates
         self._scan, self._callers, self.join_key = scan, callers, join_key
         self.decoder = cache(make_decoder)
@@ -208,10 +209,19 @@ class PushedScan:
         self.exhausted = False
         return True
 
+    def _prefers_count(self, start: bytes, end: bytes) -> bool:
+        """Return whether a count beats the program, which saves round trips but cannot skip the buffered writes."""
+        transaction = self._transaction
+        is_local = transaction.database.router.local_node
+        return bool(is_local or transaction.first_write(transaction.range_bound(start), transaction.range_bound(end)))
+
     def _next_part(self) -> Coro[Rows]:
         position, encoder, computation = self.position, self._pushed.entry_encoder, self._computation
         if computation is None:
             _, end = self._spans.pop()
+            if self._pushed.row_counts and self._prefers_count(position, end):
+                self.exhausted = not self._spans
+                return [((yield from self._read(self._transaction.count(position, end))),) * self._pushed.row_counts]
             computation = SpanComputation(self._transaction, position, end, b"", b"")
         computation.is_pushed = bool(self._calls)
         if self._calls:
@@ -292,7 +302,10 @@ def build_partial_scan(node: plan.GroupBy, pushdown: Pushdown) -> OperatorFactor
 
         return decode_partials
 
-    return PushedPlan(scan, pushdown, [_Caller(pushdown)], _restore_zeros((*node.keys, *totals)), make_decoder, True)
+    pushed = PushedPlan(scan, pushdown, [_Caller(pushdown)], _restore_zeros((*node.keys, *totals)), make_decoder, True)
+    if scan.condition is None and not node.keys and all(each.argument is None for each in node.aggregates):
+        pushed.row_counts = len(totals)
+    return pushed
 
 
 def _restore_zeros(sources: Sequence[Expression]) -> list[BatchFunction]:

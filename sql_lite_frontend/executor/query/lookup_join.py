@@ -41,6 +41,7 @@ class LookupJoin:
                     return None
                 self._rows = rows
             self._output = yield from self._lookup_batch()
+        self.exhausted = self._output.exhausted and self._left.exhausted and not self._rows
         return batch
 
     def _lookup_batch(self) -> Coro[Operator]:
@@ -59,6 +60,8 @@ class LookupJoin:
         fetched = yield from lookup.fetch(execution, missing)
         self._cache.update(fetched)
         self._memory.add(list(chain.from_iterable(fetched.values())))
+        if len(left_rows) == 1 and lookup.is_unique and not self._rows:  # This saves the call that finds the end.
+            return _OneBatch(next(self._matcher.join_rows(left_rows, keys, self._cache, execution.params), []))
         return Append(*self._operators(left_rows, keys, long_keys=set(missing) - fetched.keys()))
 
     def _operators(self, rows: Rows, keys: Rows, long_keys: set[Row]) -> Iterator[Operator]:
@@ -72,6 +75,20 @@ class LookupJoin:
             if end < len(rows):
                 yield _OneRowJoin(rows[end], self._lookup.scan(execution, keys[end]), self._matcher, execution.params)
             start = end + 1
+
+
+class _OneBatch:
+    """An operator that emits one batch."""
+
+    def __init__(self, rows: Rows) -> None:
+        self._rows = rows
+        self.exhausted = False
+
+    def next(self) -> Coro[Rows | None]:
+        """Return the batch, and then None."""
+        rows, self.exhausted = None if self.exhausted else self._rows, True
+        return rows
+        yield
 
 
 class _OneRowJoin:

@@ -45,6 +45,9 @@ class RowChange:
             if table.triggers:
                 self.assigned = [table.columns[each].id for each in with_dependent_columns(table, change.set_positions)]
         self.encoder = RowEncoder(table, change.indexes, self.old_positions, moves_rows)
+        keys = [table.positions_of(each.column_ids) for each in table.foreign_keys]
+        # An update reads the old values of each foreign key that it may change.
+        self.may_need_parents = any(not self.old_positions or {*self.old_positions} >= {*each} for each in keys)
         outdated = [each for each in change.indexes if not each.building and is_outdated(table, each)]
         self.has_outdated_index = bool(outdated)
         self.outdated_keys = [each for each in outdated if each.declared_unique]

@@ -10,7 +10,7 @@ from argosy.node.base.coroutine import Coro
 from argosy.sql.base.errors import SqlError
 from argosy.sql.base.limits import EXPLAIN_RANGES_MAX, EXPLAIN_SPANS_MAX
 from argosy.sql.base.rows import Value
-from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan, push_top, sorted_scan
+from argosy.sql.executor.pushed.translation import Pushdown, push_aggregation, push_scan, push_top, scan_below
 from argosy.sql.executor.scan import SpanEvaluator
 from argosy.sql.expression.nodes import Expression, Operation
 from argosy.sql.planner import plan
@@ -57,7 +57,7 @@ def locate_scans(prepared: plan.PreparedPlan, database: KvDatabase, params: Sequ
         if isinstance(node, plan.GroupBy) and (pushdown := push_aggregation(node)) is not None:
             reductions[id(node.source)] = _describe_pushdown(pushdown, "partial aggregates")
         if isinstance(node, plan.Sort) and (pushdown := push_top(node)) is not None:
-            reductions[id(sorted_scan(node))] = _describe_pushdown(pushdown, "first rows")
+            reductions[id(scan_below(node))] = _describe_pushdown(pushdown, "first rows")
         if isinstance(node, plan.Scan):
             qualifier = "some of " if node.key_sources or id(node) in lookup_scans else ""
             try:

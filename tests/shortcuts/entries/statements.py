@@ -18,6 +18,7 @@ EXECUTE = "sql.session.planned:execute_planned"
 SHARED_PLAN = "sql.session.templates:shared_plan"
 TEMPLATES = "sql.parser.templates:Templates"
 POINT_QUERY = "sql.session.point_query:find_point_query"
+CACHED_POINT_QUERY = "sql.session.point_query:cache_point_query"
 REPEATED_POINT_QUERY = "dbapi.base:ConnectionBase.execute_nowait"
 PARSE_SCRIPT = "sql.postgres.engine:PostgresEngine.parse_script"
 MIRROR = "sql.storage.mirror.refresh:CatalogMirror"
@@ -323,8 +324,8 @@ SHORTCUTS = (
         together(
             never(EXECUTE, "pinned[0].plans.get(cache_key)"),
             never("sql.session.planned:_look_up_and_run", "schema.plans.get(cache_key)"),
-            never(POINT_QUERY, "schema.plans.get(plan_key(parsed, params, settings))"),
-            never(POINT_QUERY, "schema.point_queries.get(parsed.text)"),
+            never(CACHED_POINT_QUERY, "schema.plans.get(plan_key(parsed, params, settings))"),
+            never(CACHED_POINT_QUERY, "schema.point_queries.get(parsed.text)"),
             declining(REPEATED_POINT_QUERY),
             never("sql.session.planning:plan_ahead", "schema.plans.get(key)"),
             never("sql.session.planning:bulk_plan", "schema.plans.get(key)"),
@@ -364,6 +365,24 @@ SHORTCUTS = (
         "One read under a pin is a whole transaction.",
         "embedded-selects",
         together(declining(POINT_QUERY), declining(REPEATED_POINT_QUERY)),
+    ),
+    Shortcut(
+        "offset-scans",
+        "Each stored row of the span is a row of the query, and nothing is evaluated for it.",
+        "pages",
+        declining("sql.executor.pushed.offset:offset_scan"),
+    ),
+    Shortcut(
+        "plain-counts",
+        "A count of keys equals the count of the rows that a scan without a condition returns.",
+        "generated-keys",
+        declining("sql.executor.pushed.operators:PushedScan._prefers_count", False),
+    ),
+    Shortcut(
+        "last-keys",
+        "A snapshot gains no key except by the transaction's own writes.",
+        "generated-keys",
+        never("txn.client.transaction:KvTransaction.peek_last_key", "written >= state.last_keys.get(span, span[1])"),
     ),
     Shortcut(
         "sites",

@@ -54,6 +54,28 @@ def embedded_selects(lab):
     return lambda: [lab.run("SELECT name FROM points WHERE id = ?", (each,)) for each in range(50)]
 
 
+def pages(lab):
+    _create(lab.pg, "paged", 2_000)
+    return lambda: [lab.run("SELECT * FROM paged ORDER BY id LIMIT 5 OFFSET ?", (each,)) for each in (5, 900, 1_900)]
+
+
+def generated_keys(lab):
+    """Insert rows without a key into a large table, and count them in the same transaction."""
+    _create(lab.run, "generated")
+    lab.run.execute_many("INSERT INTO generated (id) VALUES (?)", [(2 * each,) for each in range(2_000)])
+
+    def step():
+        lab.run("BEGIN")
+        lab.run("DELETE FROM generated WHERE id = 2")
+        for _ in range(10):
+            lab.run("INSERT INTO generated (kind) VALUES (1)")
+        count = lab.run("SELECT count(*) FROM generated")
+        lab.run("ROLLBACK")
+        return count
+
+    return step
+
+
 def pings(lab):
     return lambda: [lab.tpch("SELECT 1") for _ in range(10)]
 

@@ -59,7 +59,7 @@ class Regions(ZonedCluster):
     def __init__(self, sites="us/a eu/a asia/a"):
         super().__init__(1, ZoneLayout(parse_sites(sites)), ranges=1)
         self.core = self.admin_client.open_core()
-        self.db = argosy.Database(self.core, SimpleNamespace(run=self.execute, try_read=lambda _: None))
+        self.db = argosy.Database(self.core, SimpleNamespace(run=self.execute, try_read=lambda *_: None))
         self._session = Gateways().connect(self.core, {})
 
     def sql(self, text):

@@ -118,6 +118,9 @@ def test_blocks_agree_with_scans_that_skip_nothing(seed):
             expected = scan(plain, read_ts, first=first, last=last)
             if rng.random() < 0.3:
                 assert count_whole_spans(machine, first, last, read_ts)[0] == (expected.intent or len(expected.rows))
+            if rng.random() < 0.3:
+                counted = read_all(machine, read_ts, first, last, (), rng.choice((2, 5, PAGE_ROWS)))[0]
+                assert counted == expected.intent if expected.intent else len(counted) == len(expected.rows)
             limits = rng.choice((2, 5, PAGE_ROWS, PAGE_ROWS)), rng.choice((9, 999, 999))
             values, served, _ = read_all(machine, read_ts, first, last, tuple(rng.sample(COLUMNS, 2)), *limits)
             assert values == (expected.intent or [value for _, value in expected.rows])
@@ -138,6 +141,24 @@ def test_second_scan_fills_and_a_write_costs_only_its_own_key():
     machine.on_step_down()
     assert [read_all(machine, 3)[1] for _ in range(3)] == [0, 0, 0]
     assert machine.blocks.cache.decoded.size == 0
+
+
+def test_keys_that_are_counted_again_leave_short_blocks():
+    machine, visited = leader(4_000), []
+    for ts in range(2, 6):
+        machine.mvcc.put_version(encode_key(key(700 * ts)), ts, TXN, None)
+        values, _, keys_scanned = read_all(machine, ts, columns=())
+        assert len(values) == 4_001 - ts
+        visited.append(keys_scanned)
+    assert min(visited[:2]) > 3_900 and max(visited[2:]) < 600
+
+
+def test_count_with_a_limit_divides_a_long_block():
+    machine = leader(4_000)
+    read_all(machine, 2, columns=())
+    pages = [SliceReader(machine, FIRST, LAST, 2, 3_000, 1 << 20, ()).read() for _ in range(2)]
+    assert [each.resume_key for each in pages] == [key(each.count) for each in pages]
+    assert pages[1].count > 2_700 and pages[1].keys_scanned == 1
 
 
 def test_column_that_cannot_decode_a_new_value_leaves_the_others():

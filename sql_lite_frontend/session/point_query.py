@@ -30,7 +30,7 @@ class PointQuery:
     """A query by key, with all that does not depend on the values of its parameters.
 
     `Schema.point_queries` has the latest one of each text. That schema holds for every new snapshot up to `until_ts`.
-    `header` is a result without rows, which all executions can share. A query with a `lookup` reads an index entry first.
+    `header` is a result without rows, which all executions can share. With a `lookup`, the key is that of an index.
     """
 
     def __init__(self, parsed: CachedStatement, params: Row, settings: Settings, compiled: Executable) -> None:

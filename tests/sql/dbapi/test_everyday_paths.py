@@ -6,9 +6,11 @@ from random import Random
 
 import pytest
 
+import argosy
 from argosy import dbapi
 from argosy.sql.executor.pushed.offset import OffsetScan
 from argosy.sql.session.session import Session
+from tests.argosy.event_loops import on_each_loop
 from tests.sql.support.shrinking import shrink_batches
 
 ORDERS = {
@@ -196,6 +198,64 @@ def test_rows_of_a_direct_read_end_with_a_rollback_of_writes(pair, monkeypatch):
     connection.rollback()
     with pytest.raises(dbapi.InternalError, match="rollback"):
         cursor.fetchall()
+
+
+def test_parameters_that_raise_leave_the_transaction_open(pair):
+    connection = pair[0]
+    connection.execute("INSERT INTO t VALUES (3, 0)")
+    read_directly(connection, 1)
+    with pytest.raises(TypeError):
+        connection.execute(BY_KEY, memoryview(b"1").cast("B", ()))  # Like a scalar array, it has no length.
+    connection.commit()
+    assert pair[1].execute(BY_KEY, (3,)).fetchall() == [(3, 0)]
+
+
+def interrupt(*_):
+    raise TimeoutError
+
+
+def test_interrupted_direct_read_ends_the_transaction(pair, monkeypatch):
+    connection = pair[0]
+    connection.execute("INSERT INTO t VALUES (3, 0)")
+    read_directly(connection, 1)
+    monkeypatch.setattr(connection._runner, "try_read", interrupt)
+    with pytest.raises(TimeoutError):
+        connection.execute(BY_KEY, (1,))
+    assert not connection.in_transaction
+
+
+@on_each_loop
+async def test_interrupted_direct_read_of_a_task_lets_no_second_half_commit(monkeypatch):
+    async with dbapi.connect_async(":memory:") as connection:
+        await connection.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
+        await connection.commit()
+        await connection.execute("INSERT INTO t VALUES (3)")
+        for _ in range(2):
+            await connection.execute(BY_KEY, (1,))
+        monkeypatch.setattr(connection._runner, "try_read", interrupt)
+        with pytest.raises(TimeoutError):
+            await connection.execute(BY_KEY, (1,))
+        with pytest.raises(dbapi.Error, match="aborted"):
+            await connection.execute("INSERT INTO t VALUES (4)")
+        await connection.rollback()
+
+
+def test_direct_read_leaves_a_spill_of_the_read_set_to_the_driver(tmp_path):
+    """It holds no lock, so its spill could lose the keys of another thread, or that thread's spill its key."""
+    with argosy.open(tmp_path / "db") as database:
+        database._core.limits = database._core.limits._replace(keys=4)
+        with database.transaction() as transaction:
+            state = transaction._txn.state
+
+            def read_beside_a_spill(_, read_ts):
+                transaction.get_many([b"%d" % each for each in range(5)])
+                return read_ts, None
+
+            transaction.get(b"first")
+            found = [state.get_nowait(lambda _, read_ts: (read_ts, None), b"u%d" % each) for each in range(4)]
+            assert list(map(bool, found)) == [True, True, True, False]
+            assert not state.reads.key_spans
+            assert state.get_nowait(read_beside_a_spill, b"unread") is None
 
 
 def test_generated_key_follows_the_rows_that_the_transaction_sees(pair):

@@ -42,8 +42,8 @@ OUTSIDE_CI = {
     "tests/live/test_relays.py": "tests/simulator/faults/test_relays.py",
     "tests/live/test_tutorial.py": "tests/live/test_guide.py",
     "tests/live/test_undo.py": "tests/argosy/backup/test_copies.py",
-    "tests/simulator/storage/test_many_spans.py": "tests/explore/test_explore.py",
-    "tests/simulator/test_counts.py": "tests/txn/evaluation/test_skipped_spans.py",
+    "tests/simulator/storage/test_many_spans.py": "tests/txn/requests/test_spans.py",
+    "tests/simulator/test_counts.py": "tests/txn/requests/test_count.py",
     "tests/system/test_system.py": "tests/sql/storage/test_clearing.py",
 }
 FILES_IN_CI = pytest.StashKey[set[Path]]()  # set only if all tests have been collected

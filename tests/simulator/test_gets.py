@@ -171,7 +171,6 @@ def test_earlier_gets_and_those_of_other_keys_abort_no_transaction(cluster):
     assert db.get("m5 report") == b"written"
 
 
-@pytest.mark.long
 def test_gets_alone_take_no_timestamps(cluster):
     db = cluster.database
     before = db.put("a", "value")

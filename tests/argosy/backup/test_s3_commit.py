@@ -93,7 +93,6 @@ def test_refused_backup_leaves_nothing(db, server, refusals):
     assert not server.objects
 
 
-@pytest.mark.long
 def test_files_stay_if_the_manifest_may_have_been_written(db, server):
     server.refusals = [403, 500]
     with pytest.raises(argosy.BackupError):

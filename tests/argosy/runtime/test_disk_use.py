@@ -111,7 +111,6 @@ def test_a_close_keeps_history_permissions_ballast_and_linked_stores(bloated, tm
         assert (past["key"], db["key"]) == (b"old", b"new")
 
 
-@pytest.mark.long
 def test_a_kill_at_any_step_of_a_close_loses_nothing(bloated, tmp_path, monkeypatch):
     copies = []
 

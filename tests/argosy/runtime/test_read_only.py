@@ -81,7 +81,7 @@ def test_commands(unchanged, tmp_path):
         assert result.exit_code == 0 and shown in result.output.lower(), result.output
 
 
-@pytest.mark.long
+@pytest.mark.sampled(every=2)
 def test_readers_share_the_directory_and_exclude_writers(written):
     with argosy.open(written, read_only=True):
         command = [sys.executable, "-m", "argosy", "get", "a", "--data", written, "--read-only"]

@@ -75,7 +75,6 @@ def test_no_seat_is_sold_twice(seed: int) -> None:
     assert argosy.testing.run(lambda c: sale(c, book), seed=seed, network="random") == []
 
 
-@pytest.mark.long
 def test_careless_booking_is_caught_and_its_seed_replays_it() -> None:
     def sold_twice(seed: int) -> list[str]:
         return argosy.testing.run(lambda c: sale(c, book_carelessly), seed=seed, network="random")

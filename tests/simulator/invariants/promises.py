@@ -57,6 +57,7 @@ class _Range:
         self._numbers = count()
         self._locks: dict[tuple[bytes, bytes], _Lock] = {}  # by owner and key
         self._lock_waits: dict[Waiter, int] = {}  # the number of each waiter for a first key, in the order of arrival
+        self._write_waits: dict[Waiter, int] = {}  # the same for autocommit writes
         self._writes: dict[tuple[object, bytes, bytes], _Write] = {}  # by writer, first key and last key
         self._admitted: set[bytes] = set()  # the ids of the transactions that obey locks, and for which locks wait
         gate.delay = partial(self._delay, gate.delay)  # type: ignore[method-assign]
@@ -154,7 +155,10 @@ class _Range:
             write.number = next(self._numbers)  # It has not stood in this queue until now.
         write.waiter = waiters[0] if waiters else None
         self._writes = {name: each for name, each in self._writes.items() if self._now() <= each.expected_until}
+        self._write_waits = {each: number for each, number in self._write_waits.items() if not each.signal.is_set}
         if write.waiter is not None:
+            # A write that comes back late may still have its place.
+            write.number = self._write_waits.setdefault(write.waiter, write.number)
             self._check_order(write.waiter, {each.waiter: each.number for each in self._writes.values() if each.waiter})
 
 

@@ -1,6 +1,7 @@
 """Checks of the queues on contended keys, from the requests that each node serves.
 
-- Order: no transaction gets a turn while an older one waits for the same key (rule Q2).
+- Order: no transaction gets a turn while an older one waits for the same key, unless it holds the key already
+  (rules Q2 and Q7).
 - Progress: no request waits in vain behind a turn whose time is up (rule Q3).
 - Bounds: a node keeps within its limits, and frees all queues once they are unused (rule Q5).
 """
@@ -44,6 +45,8 @@ class TurnChecker:
         message: Any = request.message
         handler, result, has_read = self._endpoint(request), None, False
         waiting = self._waiting.setdefault(message.key, {})
+        holders = self._endpoint.service.table.holders(message.key) if self._endpoint.service else {}
+        is_holder = any(owner.priority == message.priority and not modes & TURN for owner, modes in holders.items())
         while True:
             try:
                 instruction = handler.send(result)
@@ -53,23 +56,23 @@ class TurnChecker:
             self._check_bounds()
             if type(instruction) is Send:
                 has_read = True
-                self._on_turn(message)
+                self._on_turn(message, is_holder)
             else:
                 waiting[id(request)] = _Waiting(message, request.conn_id, self._store.steps, instruction)
             result = yield instruction
             waiting.pop(id(request), None)
         if type(reply) is TurnResponse and reply.granted and not has_read:
-            self._on_turn(message)
+            self._on_turn(message, is_holder)
         elif type(reply) is TurnResponse and not reply.granted and result is False:
             self._on_timeout(message)
         return reply
 
-    def _on_turn(self, message: AwaitTurn) -> None:
+    def _on_turn(self, message: AwaitTurn, is_holder: bool) -> None:
         store, previous = self._store, self._last_turns.get(message.key)
         self._last_turns[message.key] = message, store.now
         if previous is not None and previous[0].waiter_id == message.waiter_id:
             return  # The holder has renewed its turn.
-        for each in self._waiting[message.key].values():
+        for each in () if is_holder else self._waiting[message.key].values():
             is_waiting = not each.wait.signal.is_set and not store.dispatcher.is_closed(each.conn_id)
             if is_waiting and each.step < store.steps - 1 and each.message.priority < message.priority:
                 raise Violation(f"{message} got its turn before the older {each.message}")

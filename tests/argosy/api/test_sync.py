@@ -420,7 +420,7 @@ def test_the_pages_of_an_embedded_scan_grow_unless_it_belongs_to_a_transaction(m
         db.batch(rows)
         scan = db.scan(reverse=reverse)
         assert next(scan) == rows[0] and pages == [32]
-        db.delete("0300")
+        db.delete(rows[-1][0])
         assert list(scan) == rows[1:] and pages == [32, 512, 56]
         with db.transaction() as tx:
             assert len(list(tx.scan(reverse=reverse))) == 599 == pages[3]

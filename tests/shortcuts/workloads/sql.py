@@ -61,7 +61,7 @@ def pages(lab):
 
 def generated_keys(lab):
     """Insert rows without a key into a large table, and count them in the same transaction."""
-    _create(lab.run, "generated")
+    lab.run("CREATE TABLE generated (id INTEGER PRIMARY KEY, kind int)")
     lab.run.execute_many("INSERT INTO generated (id) VALUES (?)", [(2 * each,) for each in range(2_000)])
 
     def step():

@@ -18,7 +18,7 @@ help:
 	@echo "make help             List these targets."
 	@echo "make demo             Load three nodes, kill one, replace it and verify the data (under 2 minutes)."
 	@echo "make test             Run the quick tests (about 3 minutes). TESTS=path runs that path's tests instead."
-	@echo "make test-all         Run the quick and the extended tests (about 15 minutes)."
+	@echo "make test-all         Run the quick and the extended tests (about 17 minutes)."
 	@echo "make check            Check formatting, lint, types, import layers and tidiness. Changes nothing."
 	@echo "make fix              Format the code and apply automatic lint fixes."
 	@echo "make docs             Build the manual as a searchable site in build/site. Broken links fail the build."

@@ -212,7 +212,9 @@ class PushedScan:
     def _prefers_count(self, start: bytes, end: bytes) -> bool:
         """Return whether a count beats the program, which saves round trips but cannot skip the buffered writes."""
         transaction = self._transaction
-        is_local = transaction.database.router.local_node and self._execution.meter is None  # It reports no work.
+        if self._execution.meter is not None:  # Only a program reports its work to EXPLAIN ANALYZE.
+            return False
+        is_local = transaction.database.router.local_node
         return bool(is_local or transaction.first_write(transaction.range_bound(start), transaction.range_bound(end)))
 
     def _next_part(self) -> Coro[Rows]:

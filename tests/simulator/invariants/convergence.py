@@ -30,7 +30,7 @@ from argosy.testing.sim.world import SimWorld
 from argosy.txn.client.database import KvDatabase
 from argosy.txn.client.transaction import KvTransaction
 from argosy.txn.coordinator.intent_resolver import IntentResolver
-from argosy.txn.gc.collector import SCANNED_BYTES_PER_DEAD_BYTE, SMALL_RANGE_BYTES
+from argosy.txn.gc import collector  # Tiny limits replace its constants, but not copies of them in the tests.
 from argosy.txn.gc.worker import GcWorker
 from argosy.txn.leases.records import CONVERSION_KEY
 from argosy.txn.protocol.errors import Aborted, OutcomeUnknown, Unavailable
@@ -99,7 +99,7 @@ def ranges_with_deferred_garbage(nodes: Sequence[SimNode], gc_ts: int) -> list[R
     return [
         replica
         for replica, each in summaries.items()
-        if each.size > max(SMALL_RANGE_BYTES, each.dead_bytes * SCANNED_BYTES_PER_DEAD_BYTE)
+        if each.size > max(collector.SMALL_RANGE_BYTES, each.dead_bytes * collector.SCANNED_BYTES_PER_DEAD_BYTE)
     ]
 
 

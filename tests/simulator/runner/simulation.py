@@ -32,7 +32,8 @@ from argosy.txn.coordinator.intent_resolver import IntentResolver
 from argosy.txn.gc.collector import CHECK_SECONDS, DEFERRED_SAFE_POINTS_MAX, led_ranges
 from argosy.txn.gc.safe_point import SafePointTracker
 from argosy.txn.gc.worker import PAGE_PAUSE_SECONDS, GcWorker
-from argosy.txn.protocol.config import INTENT_SCAN_KEYS_MAX, Retention
+from argosy.txn.protocol import config
+from argosy.txn.protocol.config import Retention
 from tests.simulator.injectors.admin import AdminOperations
 from tests.simulator.injectors.nemesis import Nemesis
 from tests.simulator.injectors.rules import REMOVALS, RULES_PROBABILITY, change_rules
@@ -258,7 +259,7 @@ class Simulation(ClusterBuilder):
         router, nodes = self.admin_client.client.router, self.cluster.nodes
         # A pass pauses after each page of its scan for intents, and tiny limits make thousands of pages.
         rows_max = sum([each.size for node in nodes if node.up for each in led_ranges(node.store)]) // TXN_ID_BYTES
-        pass_seconds = GC_TIMEOUT_SECONDS + PAGE_PAUSE_SECONDS * (rows_max // INTENT_SCAN_KEYS_MAX)
+        pass_seconds = GC_TIMEOUT_SECONDS + PAGE_PAUSE_SECONDS * (rows_max // config.INTENT_SCAN_KEYS_MAX)
         gc_ts: int = self._run_until_done("the final GC", pass_seconds, run_full_gc(router))
         find_deferred = partial(ranges_with_deferred_garbage, nodes, gc_ts)
         waited: Counter[object] = Counter()  # A replica starts its own count when a move or a merge brings it garbage.
